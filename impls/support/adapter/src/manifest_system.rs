@@ -1,8 +1,14 @@
-//! Implements `System` and its related traits for a third-party system that a manifest describes.
-//! The harness uses them to start and probe the nodes, and to create clients.
+//! A third-party system, as `tribunal run` sees it.
 //!
-//! `manifest.says` is the parsed content of the manifest. A *driver* is the program that performs
-//! the clients' operations.
+//! The harness knows every system through the trait `System`: it asks for the command that starts a
+//! node, for a node's status, and for clients. `ManifestSystem` answers from the user's manifest,
+//! whose parsed content is `manifest.says`. It fills the placeholders in the manifest's commands
+//! from a `NodePlan`, which has one node's addresses and folders. Its clients pass their operations
+//! to the driver.
+//!
+//! A manifest has either one `[node]`, or a *stack* of several services, such as an application and
+//! its database. The code treats `[node]` as a single service. *Remote* nodes run elsewhere, and
+//! the harness only controls them with the manifest's commands.
 
 mod changes;
 mod node;
@@ -50,6 +56,8 @@ const WORKLOAD_VARIABLE: &str = "TRIBUNAL_WORKLOAD";
 #[derive(Debug)]
 pub struct ManifestSystem {
     manifest: Arc<Manifest>,
+    /// The manifest that applies to each node. An upgrade or a restart can change a node's
+    /// settings.
     nodes: NodeManifests,
     /// The program of the driver, if the run has one.
     driver: Option<PathBuf>,
@@ -57,7 +65,9 @@ pub struct ManifestSystem {
     running: OnceLock<Arc<Driver>>,
     /// The last result of the `leader` probe. Once a probe has succeeded, the success is kept.
     leader_probe: Mutex<Option<Result<(), String>>>,
+    /// True if the workload's operations are defined by the user.
     has_own_operations: bool,
+    /// The name of the workload, for the driver.
     workload: Option<String>,
 }
 
@@ -83,7 +93,7 @@ impl ManifestSystem {
         })
     }
 
-    /// Like [`ManifestSystem::new`], for a run in which only tests are the clients.
+    /// Like [`ManifestSystem::new`], for a run whose only clients are the user's test commands.
     pub fn without_driver(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
         let nodes = NodeManifests::new(&manifest)?;
         Ok(ManifestSystem {
@@ -125,7 +135,8 @@ impl ManifestSystem {
         self.manifest.says.services()
     }
 
-    /// Returns whether clients connect to this node.
+    /// Returns whether clients connect to this node. In a stack, they connect only to some
+    /// services.
     fn has_clients(&self, node: NodeNumber) -> bool {
         let service = self.manifest.says.service_of(node).in_stack();
         service.is_none_or(|service| service.duty == Duty::Clients)
@@ -167,7 +178,8 @@ impl ManifestSystem {
         self.manifest.context(plan).address(plan.node, ip)
     }
 
-    /// Builds the command line of the driver. A user's driver also gets the helpers, in `folder`.
+    /// Builds the command line of the driver. For a user's driver, it also writes Tribunal's Python
+    /// helper modules into the run's `folder`.
     fn driver_command(&self, program: PathBuf, folder: &Path) -> Result<CommandLine, String> {
         let table = &self.manifest.says.client;
         let here = &self.manifest.here;
@@ -195,10 +207,13 @@ impl ManifestSystem {
             let supplied = python_helpers::supply(&mut command, &helpers);
             supplied.map_err(|error| format!("cannot write {}: {error}", helpers.display()))?;
 
+            // A driver may be written for Antithesis, and make assertions with its SDK. The SDK's
+            // environment variables tell it where to write them, so that the run can check them.
             let output = antithesis::output_folder(folder, antithesis::DRIVER);
             let supplied = antithesis::supply(&mut command.environment, &output);
             supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
-            // Tell the driver the path of the run's `stop-faults` program, as Antithesis does.
+            // Such a driver may also ask for a period without faults, by calling a program whose
+            // path it finds in another variable.
             antithesis::supply_stop_faults(&mut command.environment, folder);
         }
         Ok(command)
@@ -216,8 +231,10 @@ fn find_programs(manifest: &Manifest) -> Result<(), String> {
             manifest.service_program(service, name)?;
         }
         for command in inventory.member_commands {
-            // The first word of the command is its program. `parts` splits a word at `{member}`.
-            let name = command.0[0].parts()[0].fill_without_node(&manifest.here);
+            // These commands change the membership. Their words are stored in pieces, split at the
+            // placeholder `{member}`. The program is the first piece of the first word.
+            let first_word = &command.0[0];
+            let name = first_word.parts()[0].fill_without_node(&manifest.here);
             manifest.service_program(service, &name)?;
         }
 
@@ -244,6 +261,8 @@ fn node_timeouts(service: Service<'_>) -> NodeTimeouts {
     let default = NodeTimeouts::default();
     let restart = match service.placement {
         Placement::Local(_) => default.start,
+        // A remote node is restarted by one of the user's commands, so it gets a command's time
+        // limit.
         Placement::Remote(_) => command::LIMIT,
     };
     let probes = [service.ready].into_iter().chain(service.leader);
@@ -264,10 +283,11 @@ impl System for ManifestSystem {
 
     fn command(&self, plan: &NodePlan) -> CommandLine {
         let command = self.node(plan).start_command();
-        // A deed is a command from the manifest that controls a node; see `deed` below.
+        // A remote node has no such command. The harness starts it through `deed` instead.
         command.expect("nodes that run elsewhere are started by a deed")
     }
 
+    /// Switches a node to the settings in `on-restart`. Returns whether its command changes.
     fn end_first_start(&self, plan: &NodePlan) -> Result<bool, String> {
         self.use_restart_settings(plan)
     }
@@ -338,6 +358,7 @@ impl System for ManifestSystem {
         ServiceNode::new(&self.manifest, plan).process_options()
     }
 
+    /// Returns the time limits for nodes: for each limit, the longest of all services.
     fn patience(&self) -> NodeTimeouts {
         let longest = |one: NodeTimeouts, other: NodeTimeouts| NodeTimeouts {
             start: one.start.max(other.start),
@@ -348,14 +369,17 @@ impl System for ManifestSystem {
         all.reduce(longest).unwrap_or_default()
     }
 
+    /// Returns the time limits for one node.
     fn patience_with(&self, node: NodeNumber) -> NodeTimeouts {
         node_timeouts(self.manifest.says.service_of(node))
     }
 
+    /// Returns whether all nodes are remote.
     fn is_elsewhere(&self) -> bool {
         self.services().all(Service::is_remote)
     }
 
+    /// Returns the patterns of the files that the fault `damage` may corrupt, for all services.
     fn damageable(&self) -> Vec<String> {
         let programs = self.services().filter_map(Service::program);
         let files = programs.flat_map(|program| &program.damage);
@@ -368,18 +392,23 @@ impl System for ManifestSystem {
         files.map(|file| file.0.clone()).collect()
     }
 
-    fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
+    /// Returns the manifest's command for an action on a node, such as to pause a remote node, or
+    /// to install one of the user's own faults.
+    fn deed(&self, action: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
         let node = self.node(plan);
-        let command = node.service.admin_command(deed)?;
+        let command = node.service.admin_command(action)?;
         Some(node.command_line(command))
     }
 
-    /// Returns whether the commands of a manifest's fault name a node, and so run for each target.
+    /// Returns whether one of the user's own faults is installed on each target node, rather than
+    /// once for the cluster. That is so if its commands have a placeholder for a node.
     fn is_of_nodes(&self, fault: &str) -> bool {
         let fault = self.manifest.says.fault(fault);
         fault.is_some_and(FaultTable::is_of_nodes)
     }
 
+    /// Writes the manifest's files into the run's `folder` and the nodes' folders, and sets up the
+    /// driver.
     fn prepare<'a>(
         &'a self,
         plans: &'a [NodePlan],
@@ -465,6 +494,8 @@ impl System for ManifestSystem {
         has_members.then_some(self)
     }
 
+    /// Returns the problems for the report that are not the system's fault: a driver that has
+    /// exited, or a `leader` probe that has never passed.
     fn troubles(&self) -> Vec<String> {
         let driver = self.running.get().and_then(|driver| driver.troubles());
         let leaderless = self.leader_probe.lock().clone().and_then(Result::err);
@@ -476,6 +507,8 @@ impl System for ManifestSystem {
         self.running.get()?.unreadable_answer()
     }
 
+    /// Returns the reason to end the run, if the driver keeps exiting and has never performed an
+    /// operation.
     fn gives_up(&self) -> Option<String> {
         self.running.get()?.gives_up()
     }

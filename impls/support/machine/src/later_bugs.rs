@@ -1,29 +1,33 @@
-//! Seeded bugs that were added after the public types of their protocol were released.
+//! A way to add seeded bugs to a built-in protocol without changing its public types.
 //!
-//! Each built-in protocol has a *catalogue* that describes its seeded bugs, and an enum `Wrong`
-//! with a variant for each *rule* that one of them breaks.
+//! A protocol's `Config` normally selects a seeded bug by a variant of the protocol's enum `Wrong`.
+//! Both types are released and exhaustive, so a new variant or field would break users' programs.
+//! A bug that was added later, a [`LaterBug`], is therefore a bit in a number that `Config` already
+//! has.
 //!
-//! The released `Wrong` and `Config` are exhaustive, so a new variant or field would break users'
-//! programs. A later bug is therefore a mark in the upper half of a count that the configuration
-//! already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is never a real one.
+//! That number is `compact_keep`, the count of log entries that a compaction keeps. Here it is just
+//! called `count`. A count is either plain, or *marked*, with this layout:
 //!
 //! | bits of a marked count | content |
 //! |---|---|
-//! | 56 to 63 | the mark |
-//! | 48 to 55 | the [lowered limits](crate::limits), or 0 |
+//! | 56 to 63 | `TAG`, which tells a marked count from a plain one |
+//! | 48 to 55 | the limit to which a model [lowers a server's thresholds](crate::limits), or 0 |
 //! | 32 to 47 | one bit for each bug |
 //! | 0 to 31 | the count itself |
+//!
+//! The tag sets the highest bit. No log has 2⁶³ entries, so no real count looks like a marked one.
 
 use std::hash::{Hash, Hasher};
 
 use crate::bugs::{Bug, check_catalogue};
 
 /// The highest byte of a marked count.
-const MARK: u64 = 0xb0;
-const MARK_SHIFT: u32 = 56;
+const TAG: u64 = 0xb0;
+const TAG_SHIFT: u32 = 56;
 const LIMIT_SHIFT: u32 = 48;
 
-/// A seeded bug without a variant of `Wrong`. Its row in the catalogue names no rule.
+/// A seeded bug without a variant of `Wrong`, or a behaviour of an earlier release that can be
+/// turned on again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaterBug {
     name: &'static str,
@@ -47,13 +51,14 @@ impl LaterBug {
         all.iter().copied().find(|bug| Some(bug.name) == name)
     }
 
-    /// Returns `count` with the mark of this bug. Other marks stay: an earlier release had several
-    /// bugs.
+    /// Returns `count` in its marked form, with this bug's bit set. The bits of other bugs stay
+    /// set. To replay what a node of an earlier release has recorded, all the bugs of that release
+    /// must be on at once.
     pub fn mark(self, count: u64) -> u64 {
         marked(count) | self.bit()
     }
 
-    /// Returns whether `count` has the mark of this bug.
+    /// Returns whether `count` is marked, and has this bug's bit set.
     #[inline]
     pub fn is_in(self, count: u64) -> bool {
         is_marked(count) && count & self.bit() != 0
@@ -67,7 +72,7 @@ impl LaterBug {
 
 #[inline]
 fn is_marked(count: u64) -> bool {
-    count >> MARK_SHIFT == MARK
+    count >> TAG_SHIFT == TAG
 }
 
 /// Returns `count` in its marked form. A count that does not fit into 32 bits is capped.
@@ -75,10 +80,10 @@ fn marked(count: u64) -> u64 {
     if is_marked(count) {
         return count;
     }
-    (MARK << MARK_SHIFT) | count.min(u32::MAX.into())
+    (TAG << TAG_SHIFT) | count.min(u32::MAX.into())
 }
 
-/// Returns `count` with a limit. It must not have one yet.
+/// Returns `count` in its marked form, with this limit. `count` must not have a limit yet.
 pub(crate) fn with_limit(count: u64, limit: u8) -> u64 {
     marked(count) | (u64::from(limit) << LIMIT_SHIFT)
 }
@@ -92,7 +97,7 @@ pub(crate) fn limit_in(count: u64) -> u8 {
     0
 }
 
-/// The count without any mark.
+/// Returns the plain count, without the tag, the limit and the bugs.
 pub fn unmarked(count: u64) -> u64 {
     if is_marked(count) {
         return count & u64::from(u32::MAX);
@@ -100,8 +105,11 @@ pub fn unmarked(count: u64) -> u64 {
     count
 }
 
-/// A field that adds nothing to a hash while it has its default value. Traces contain hashes of
-/// nodes, and the hashes from releases without the field must still match.
+/// A wrapper for a field that was added to a state machine after its release. The field adds
+/// nothing to a hash while it has its default value.
+///
+/// A server can record its steps in a trace, with the hash of its state after each. When a trace
+/// from a release without the field is replayed, those hashes must still match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashedIfSet<T>(pub T);
 
@@ -113,19 +121,20 @@ impl<T: Default + Eq + Hash> Hash for HashedIfSet<T> {
     }
 }
 
-/// Like [`check_catalogue`], for a catalogue that also lists these later bugs.
+/// Checks a protocol's list of seeded bugs, for tests. Like [`check_catalogue`], but `bugs` also
+/// has the entries of `later`. `named` finds the variant of `Wrong` for a name.
 pub fn check_catalogue_with<W: std::fmt::Debug>(
     bugs: &[Bug],
     named: fn(&str) -> Option<W>,
     later: &[LaterBug],
 ) {
     let has_variant = |bug: &Bug| LaterBug::named(later, Some(bug.name)).is_none();
-    let earlier: Vec<Bug> = bugs.iter().copied().filter(has_variant).collect();
-    check_catalogue(&earlier, named);
+    let with_variant: Vec<Bug> = bugs.iter().copied().filter(has_variant).collect();
+    check_catalogue(&with_variant, named);
 
     assert!(bugs.is_sorted_by(|a, b| a.name < b.name));
     assert!(later.is_sorted_by(|a, b| a.number < b.number));
-    assert_eq!(earlier.len() + later.len(), bugs.len());
+    assert_eq!(with_variant.len() + later.len(), bugs.len());
 }
 
 #[cfg(test)]

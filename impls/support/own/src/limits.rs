@@ -1,11 +1,14 @@
-//! The thresholds of size and number in the built-in protocols, and the two settings that lower
-//! them.
+//! The thresholds for full queues and large messages in the built-in protocols, and the two
+//! settings that lower them.
 //!
-//! No search or simulation has a thousand waiting requests, or a message of 128 KiB. So each such
-//! threshold goes through a function here. With the lowest settings, two items are enough to fill a
-//! queue, or to split a transfer into two messages (*pages*).
+//! A server refuses requests once about a thousand are waiting, and splits a transfer into messages
+//! (*pages*) of about 128 KiB. No search or simulation gets that far, so the code behind these
+//! thresholds would never be checked. Each threshold therefore goes through a function here, which
+//! takes the server's value, `usual`, and lowers it if a setting says so. With the lowest settings,
+//! two items are enough to fill a queue, or to need two pages.
 //!
-//! A setting is declared as `default in lowest..=highest`.
+//! A setting is declared as `default in lowest..=highest`. Both settings are exponents:
+//! `queue-limit=3` allows 8 items. Their defaults are their highest values, which lower nothing.
 
 use serde::Serialize;
 use tribunal_machine::limits::Limits;
@@ -48,7 +51,10 @@ pub fn queue_length(usual: usize, setup: &Setup) -> usize {
 
 /// The number of bytes at which a queue is full. The first request always has room.
 pub(crate) fn queue_bytes(setup: &Setup) -> u64 {
-    QUEUE_BYTES_MAX >> (QUEUE_LIMIT.default - exponent(&QUEUE_LIMIT, setup))
+    // Each step by which the setting is below its default halves the number of items. Halve the
+    // bytes too.
+    let halvings = QUEUE_LIMIT.default - exponent(&QUEUE_LIMIT, setup);
+    QUEUE_BYTES_MAX >> halvings
 }
 
 /// The size of a batch that has `usual` items in a server.
@@ -62,9 +68,11 @@ pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
     usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
 }
 
-/// Returns the limits of an embedded Raft. Raft has one number for its queues and its batches.
-/// Requests reach Raft from the queues of the outer protocol, and those would overflow if Raft's
-/// queue were shorter. So Raft takes the greater of the two settings.
+/// Returns the limits for a Raft that runs inside another protocol, as its replicated log.
+///
+/// There are two settings here, but Raft has a single number for both its queue and its batches.
+/// Its requests come from the outer protocol's queue. If Raft took a lower `batch-limit`, its queue
+/// would be the shorter one, and would overflow. So Raft takes the greater of the two settings.
 pub(crate) fn log_limits(setup: &Setup) -> Limits {
     let batch = batch_length(usize::MAX, setup);
     let queue = queue_length(usize::MAX, setup);
@@ -79,7 +87,8 @@ pub(crate) fn log_limits(setup: &Setup) -> Limits {
 /// Returns whether a node of `P` must refuse a request, because requests with these sizes in bytes
 /// are waiting.
 ///
-/// A subprotocol refuses no requests: they serve those that the outer protocol has accepted.
+/// Only the outermost protocol, which clients talk to, refuses requests. If `P` runs inside another
+/// protocol, each of its requests is a part of work that the outer protocol has already accepted.
 pub fn is_queue_full<P: Protocol>(sizes: impl Iterator<Item = u64>, setup: &Setup) -> bool {
     if setup.outermost != P::NAME {
         return false;

@@ -1,8 +1,14 @@
-//! A protocol as a model for `check` and `simulate`, and the properties that its author can state.
+//! Makes a user's `Protocol` a system for `tribunal check` and `tribunal simulate`.
 //!
-//! A *change* is a client's call that changes the protocol's object; `Object::change` numbers them.
-//! A *seed* is one random simulation. `core` lists the nodes that are up and connected to each
-//! other.
+//! The file has two halves. `Property` is what the protocol's author writes to state an invariant
+//! or a liveness property. `Model<P>` implements the model checker's trait `ModelSystem`, mostly by
+//! passing its questions on to the protocol `P`.
+//!
+//! The clients' operations come from the protocol's `Object`, its sequential specification, such as
+//! a register. The object has a numbered list of sample calls that modify it, its *changes*:
+//! `Object::change(0)` might write 1, and `Object::change(1)` write 2. A search with two writes
+//! uses the first two changes, and the setting `first-change` lets it begin later in the list. A
+//! *simulation* is one random execution; some names call it a *seed*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -50,8 +56,8 @@ impl<P: Protocol> Model<P> {
         all.split_at(P::SETTINGS.len() + 1).0
     };
 
-    /// The values that seeds choose from for the protocol's settings, and then for the usual
-    /// settings.
+    /// The values that simulations choose from for the protocol's settings, and then for those that
+    /// many protocols share.
     const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
         // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`.
         let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
@@ -62,19 +68,19 @@ impl<P: Protocol> Model<P> {
     };
 }
 
+/// A setting's name, and the values from which each simulation chooses at random. A repeated value
+/// is more likely. Without any values, the setting keeps its default.
 type DrawnSetting = (&'static str, &'static [u8]);
 
-/// The values that seeds choose from for the settings that many protocols share. Compacted logs
-/// reveal more mistakes, and a short run reaches only the first changes. Without heartbeats, paths
-/// are shorter.
-///
-/// `LOG` has no values, so seeds leave it at its default. The setting can keep an embedded log on a
-/// single node. That is only a shortcut for searches: nodes that restart do not catch up with such
-/// a log by themselves.
+/// The values that simulations choose from for the settings that many protocols share.
 const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
+    // A short simulation uses only a few changes, so some begin later in the list.
     (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
+    // Mostly compact a log after 2, 4 or 8 entries, because compacted logs reveal more mistakes.
     (COMPACT.name, &[1, 2, 3, COMPACT.default]),
+    // Mostly leave out a consensus library's heartbeats, because paths are shorter without them.
     (HEARTBEATS.name, &[0, 0, 1, 0]),
+    // Never take the shortcut of a single log; see `has_single_log`.
     (LOG.name, &[]),
 ];
 
@@ -94,7 +100,7 @@ pub struct Model<P> {
     setups: Vec<Setup>,
     /// The properties of steps, with their names.
     steps: Vec<(&'static str, StepCheck<P>)>,
-    /// The operations that a seed has taken from a workload, in place of the plan.
+    /// In a simulation, the random operations of a workload. They replace those of `plan`.
     adopted: Vec<EncodedCall>,
     protocol: PhantomData<fn() -> P>,
 }
@@ -104,7 +110,7 @@ pub struct Model<P> {
 /// | method | returns |
 /// |---|---|
 /// | `nodes()` | the [`NodeId`] of every node |
-/// | `shown(node)` | `Option<&Node<P>>`: the node, which dereferences to `&P`; `None` while a change waits for its disk |
+/// | `shown(node)` | `Option<&Node<P>>`: the node, which dereferences to `&P`; `None` while its outputs wait for its disk |
 /// | `durable(node)` | `&P::Disk`: the data on the node's disk |
 /// | `result(place)` | `Option<&ReturnOf<P>>`: the answer to the operation at this position; writes come first, then reads |
 /// | `operations()` | a slice with the progress of each operation |
@@ -157,9 +163,11 @@ pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 /// vec![Property::new("The Tail Catches Up", about, catches_up)]
 /// ```
 ///
-/// `grant` bounds the path. To refute the property, a check tries every path within these bounds,
-/// so allow only the timeouts that a correct protocol needs. `repairs` first restarts stopped
-/// nodes. `exists: true` demands that such a path exists.
+/// - `grant` returns the bounds that the path is granted. To refute the property, a check tries
+///   every path within these bounds, so allow only the timeouts that a correct protocol needs.
+/// - `repairs: true` restarts the stopped nodes before the path begins.
+/// - `exists: true` demands that there is such a path. `false` demands that there is none, as for a
+///   blocked participant of two-phase commit, which must not be able to decide.
 ///
 /// All messages in flight are lost before the path begins, so the protocol must be able to resend
 /// them. A counterexample ends at the first state from which the target is unreachable. In
@@ -174,15 +182,21 @@ pub struct Property<P: Protocol> {
     name: &'static str,
     about: &'static str,
     check: Check<Model<P>>,
+    /// The condition under which the property applies, if it has one.
     when: Option<ClusterPredicate<P>>,
+    /// The check of a property from `of_steps`.
     steps: Option<StepCheck<P>>,
+    /// The check of a property from `in_the_end`.
     end: Option<StateCheck<P>>,
 }
 
-/// The number of timeouts within which a search must reach a state that satisfies a property of the
-/// end, unless [`Protocol::ANSWERS_AFTER`] gives another number. With three, each node of the usual
-/// cluster has one.
+/// The number of timeouts within which a search must reach a state that satisfies a property from
+/// `in_the_end`, unless [`Protocol::ANSWERS_AFTER`] gives another number. With three, each node of
+/// the usual cluster has one.
 const TIMEOUTS_TO_END: u8 = 3;
+
+/// The same for [`Protocol::left_behind`], whose documentation promises this number.
+const TIMEOUTS_TO_CATCH_UP: u8 = 2;
 
 impl<P: Protocol> Property<P> {
     /// A property of every state.
@@ -201,9 +215,9 @@ impl<P: Protocol> Property<P> {
     /// # }
     /// ```
     ///
-    /// `shown` is a node as others can see it: `None` while a change waits for the disk, because a
-    /// crash could undo it. If the compiler does not know the protocol, as in a `let`, write
-    /// `Property::<Self>::always`.
+    /// `shown` is a node as others can see it: `None` while its outputs wait for its disk, because
+    /// a crash could still undo its last step. If the compiler does not know the protocol, as in a
+    /// `let`, write `Property::<Self>::always`.
     pub fn always(name: &'static str, about: &'static str, check: StateCheck<P>) -> Self {
         Self::new(name, about, Check::Cluster(check))
     }
@@ -267,6 +281,7 @@ impl<P: Protocol> Property<P> {
     pub fn of_steps(name: &'static str, about: &'static str, check: StepCheck<P>) -> Self {
         Property {
             steps: Some(check),
+            // `Observed` has no check of states. The model calls `steps` from `judge_step` instead.
             ..Self::new(name, about, Check::Observed)
         }
     }
@@ -352,14 +367,19 @@ impl<P: Protocol> Model<P> {
         Some(P::Object::change(u64::from(first) + operation as u64))
     }
 
-    /// Returns whether only one node keeps an embedded log. That is a shortcut for searches, and
-    /// promises no recovery in seeds: the other nodes do not catch up by themselves.
+    /// Returns whether the protocol's replicated log is kept by a single node.
+    ///
+    /// A protocol can be built on `Replicated`, which orders calls in a Raft log. With the setting
+    /// `log=0`, only n1 keeps that log, which gives a search far fewer states. But a node that
+    /// restarts does not catch up with such a log by itself, so no progress is expected then.
     fn has_single_log(&self) -> bool {
         // Compare the description too, because another setting may have the same name.
         let is_log = |setting: &Setting| (setting.name, setting.about) == (LOG.name, LOG.about);
         self.setups[0].setting_or_default(&LOG) == 0 && P::SETTINGS.iter().any(is_log)
     }
 
+    /// Returns whether the settings allow progress with only `core`: the nodes that are up and
+    /// connected once the faults have ended.
     fn can_work_with(&self, core: &[NodeId]) -> bool {
         P::is_enough(&self.setups[0], core) && !self.has_single_log()
     }
@@ -367,6 +387,42 @@ impl<P: Protocol> Model<P> {
     fn planned_calls(&self) -> Vec<CallOf<P>> {
         self.plan().into_iter().map(|it| it.operation).collect()
     }
+}
+
+/// Returns the property that no client waits forever, for a protocol that sets `ANSWERS_AFTER`.
+fn all_clients_are_answered<P: Protocol>() -> system::Property<Model<P>> {
+    system::Property {
+        name: IS_ANSWERED,
+        about: "once all faults have ended, all waiting clients can be answered",
+        check: Check::Recoverable(Recovery {
+            from: |_, cluster| cluster.is_awaited(),
+            to: |_, cluster| !cluster.is_awaited() || P::may_wait(cluster),
+            goal: "a cluster in which no client waits",
+            grant: |bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(0)),
+            repairs: true,
+            exists: true,
+        }),
+    }
+}
+
+/// Returns the property that from every state, the healed cluster can reach a state that
+/// `Protocol::left_behind` accepts.
+fn nothing_is_left_behind<P: Protocol>() -> system::Property<Model<P>> {
+    let grant = |bounds: Bounds| {
+        bounds.with(
+            Limit::Timers,
+            P::ANSWERS_AFTER.unwrap_or(TIMEOUTS_TO_CATCH_UP),
+        )
+    };
+    let mut property = system::Property::<Model<P>>::left_behind(|_, _| true, grant);
+    if let Check::Recoverable(recovery) = &mut property.check {
+        // Ask the protocol directly. `Model::left_behind` accepts any state with a single log, but
+        // a search that names this property wants it checked even then.
+        recovery.to = |model, cluster| {
+            P::left_behind(model, cluster, &Vec::from_iter(cluster.nodes())).is_ok()
+        };
+    }
+    property
 }
 
 /// Checks the responses to clients against the protocol's object.
@@ -393,10 +449,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
     type Machine = Node<P>;
     type Operation = CallOf<P>;
     type Object = AnswerCheck;
+    /// A user's properties see only the current state, so the model keeps no record of past events.
     type Ghost = ();
 
     const NAME: &'static str = P::NAME;
     const ABOUT: &'static str = P::ABOUT;
+    /// A bound on the command line applies to each predefined search, and not to a single new one.
     const BOUNDS_ARE_FOR_ALL: bool = true;
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
     const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
@@ -431,7 +489,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::profiles()
     }
 
-    /// Lists the protocol's settings, and the operations that the first few changes lack.
+    /// Returns the *features* that a plain check adds to its generated searches, besides faults:
+    /// other values of the protocol's settings, and operations that the first few changes lack.
     fn features() -> Vec<Feature> {
         let settings = P::SETTINGS.iter().flat_map(Feature::for_setting);
         let beginning_at = |name: &str, first: u8| {
@@ -493,8 +552,12 @@ impl<P: Protocol> ModelSystem for Model<P> {
         Clock(1_000 * u64::from(thousands))
     }
 
-    /// Plans the changes, then the reads. Each has its own client, unless the protocol shares
-    /// clients.
+    /// Returns the clients' operations in a search: first the changes, then the reads. Each has a
+    /// client of its own, so all may overlap.
+    ///
+    /// Two equal operations differ only in their clients. Starting them in the other order would
+    /// give the same states with the clients swapped. So `follows` lets an operation start only
+    /// after the previous equal one has started.
     fn plan(&self) -> Vec<ClientOp<CallOf<P>>> {
         if Self::CLIENTS == Clients::None {
             return Vec::new();
@@ -502,29 +565,30 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
         let changes = self.bounds.get(Limit::Operations);
         let first = self.bounds.setting(Self::settings(), FIRST_CHANGE.name);
-        let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
-        // Reads differ only in their clients. Other orders are symmetric, so each read follows the
-        // previous one.
-        let reads = (usize::from(changes)..).zip(reads).enumerate();
         let mut plan: Vec<ClientOp<CallOf<P>>> = Vec::new();
         for number in 0..changes {
             let operation = P::Object::change(u64::from(first) + u64::from(number));
-            // Equal changes are symmetric too, so they are asked in a fixed order.
-            let same = plan.iter().rposition(|op| op.operation == operation);
+            let previous_equal = plan.iter().rposition(|op| op.operation == operation);
             plan.push(ClientOp {
                 client: number.into(),
                 operation,
                 read: false,
-                follows: same,
+                follows: previous_equal,
             });
         }
-        plan.extend(reads.map(|(before, (client, operation))| ClientOp {
+
+        let first_read = usize::from(changes);
+        let reads = (0..self.bounds.get(Limit::Reads)).filter_map(|_| P::Object::read());
+        let reads = (first_read..).zip(reads);
+        plan.extend(reads.map(|(client, operation)| ClientOp {
             client,
             operation,
             read: true,
-            follows: (before > 0).then(|| client - 1),
+            follows: (client > first_read).then(|| client - 1),
         }));
 
+        // A stateright actor can ask for a few clients instead, each with several operations in a
+        // row.
         if P::shared_clients(&self.setups[0]).is_some() {
             for (index, planned) in plan.iter_mut().enumerate() {
                 (planned.client, planned.follows) = (self.client_of(index), None);
@@ -537,6 +601,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::shared_clients(&self.setups[0]).map_or(operation, |clients| operation % clients)
     }
 
+    /// Accepts a workload's random operation for a simulation, if the object has such a call.
     fn adopt(&mut self, _: usize, drawn: &WorkloadOp) -> Option<CallOf<P>> {
         let WorkloadOp { f, key, value, .. } = drawn.clone();
         let encoded = EncodedCall { f, key, value };
@@ -549,7 +614,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         call.clone()
     }
 
-    /// Always false: a repeated call could not be told from the first.
+    /// Forbids a retry while the outcome is unknown. A call has no id, so the protocol could not
+    /// tell a retry from a new call.
     fn may_retry(&self, _: &CallOf<P>) -> bool {
         false
     }
@@ -595,10 +661,14 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::fault_remedy(fault)
     }
 
-    fn is_beyond(&self, _: &Cluster<P>, cluster: &Cluster<P>) -> bool {
+    /// Returns whether a search stops at `cluster`. The state in which it began makes no
+    /// difference.
+    fn is_beyond(&self, _start: &Cluster<P>, cluster: &Cluster<P>) -> bool {
         P::is_beyond(cluster)
     }
 
+    /// Returns whether the protocol has no `on_saved`, so that a search needs no separate step for
+    /// the end of a write to disk.
     fn ignores_persists(&self, node: NodeId, machine: &Node<P>) -> bool {
         let (config, clock) = (self.setup_of(node), self.clock_at_start(node));
         machine.ignores_saves(Context { config, clock })
@@ -612,6 +682,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         machine.0.leads()
     }
 
+    /// Returns the author's properties, and the two checks of the clients' responses.
     fn properties(&self) -> Vec<system::Property<Self>> {
         let own = P::properties().into_iter();
         let about = "an operation that was reported as failed never takes effect";
@@ -623,6 +694,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         all.map(Property::into_search).collect()
     }
 
+    /// Describes the cases in which a property is not checked, for the report.
     fn exemption(property: &str) -> Option<&'static str> {
         let reason = "where the protocol need not answer, or lets a client wait";
         (property == NO_STUCK_STATE).then_some(reason)
@@ -632,35 +704,14 @@ impl<P: Protocol> ModelSystem for Model<P> {
         remedies::for_property(property, Assumptions::of::<Node<P>>().links)
     }
 
-    /// Returns the properties that a search checks only on request.
+    /// Returns the properties that a search checks only if it names them. Each of the two is
+    /// offered only if the protocol asks for it.
     fn weaknesses(&self) -> Vec<system::Property<Self>> {
-        let is_answered = system::Property {
-            name: IS_ANSWERED,
-            about: "once all faults have ended, all waiting clients can be answered",
-            check: Check::Recoverable(Recovery {
-                from: |_, cluster| cluster.is_awaited(),
-                to: |_, cluster| !cluster.is_awaited() || P::may_wait(cluster),
-                goal: "a cluster in which no client waits",
-                grant: |bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(0)),
-                repairs: true,
-                exists: true,
-            }),
-        };
-        // Allow 2 timeouts, unless the protocol gives a number. The default of 0 above is never
-        // used: `is_answered` is offered only if `ANSWERS_AFTER` is set.
-        let grant = |bounds: Bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(2));
-        let mut settles = system::Property::left_behind(|_, _| true, grant);
-        if let Check::Recoverable(recovery) = &mut settles.check {
-            // A search that asks for this property checks it even with a single log.
-            recovery.to = |model, cluster| {
-                P::left_behind(model, cluster, &Vec::from_iter(cluster.nodes())).is_ok()
-            };
-        }
-        // Offer each of the two properties only if the protocol asks for it.
-        let is_judged = |profile: &Profile| profile.property == Some(LEFT_BEHIND);
-        let settles = P::profiles().iter().any(is_judged).then_some(settles);
-        let is_answered = P::ANSWERS_AFTER.map(|_| is_answered);
-        is_answered.into_iter().chain(settles).collect()
+        let names_left_behind = |profile: &Profile| profile.property == Some(LEFT_BEHIND);
+        let wants_left_behind = P::profiles().iter().any(names_left_behind);
+        let left_behind = wants_left_behind.then(nothing_is_left_behind::<P>);
+        let answered = P::ANSWERS_AFTER.map(|_| all_clients_are_answered::<P>());
+        answered.into_iter().chain(left_behind).collect()
     }
 
     fn goals(&self) -> Vec<Goal<P>> {
@@ -676,9 +727,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
         all
     }
 
+    /// Returns the cluster sizes and the settings from which each simulation chooses at random.
     fn draws() -> SeedParams {
-        // A seed that gets a size that the protocol refuses chooses again. So the assumed sizes are
-        // needed only if no usual size is allowed.
+        // A simulation that gets a size that the protocol refuses chooses again. So the protocol's
+        // own list of sizes is needed only if it allows none of the usual ones.
         let assumed = Assumptions::of::<Node<P>>();
         let usual = SeedParams::USUAL.nodes;
         let has_usual = usual.iter().any(|it| assumed.allows_size(usize::from(*it)));
@@ -691,6 +743,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
         }
     }
 
+    /// Returns whether it is acceptable that no node has anything left to do in this state.
+    /// Otherwise, such a state violates No Stuck State. It is acceptable if the clients were
+    /// served, if the running nodes need not answer, or if the protocol lets clients wait.
     fn may_end(&self, cluster: &Cluster<P>) -> bool {
         if cluster.has_served_clients() {
             return true;
@@ -701,6 +756,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         !must_answer || P::may_wait(cluster)
     }
 
+    /// Returns whether `core` must complete requests at the end of a simulation.
     fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
         P::must_progress(cluster, core) && self.can_work_with(core)
     }
@@ -713,6 +769,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::longest_wait(&self.setups[0])
     }
 
+    /// Checks that no work is unfinished at the end of a simulation.
     fn left_behind(&self, cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
         if self.has_single_log() {
             return Ok(());
@@ -720,14 +777,18 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::left_behind(self, cluster, core)
     }
 
+    /// Returns whether `core` must respond to every request at the end of a simulation.
     fn must_answer(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        // The last copy of damaged data may be on a node that is gone. `believed` is a node's state
-        // in memory, even if it still waits for its disk.
-        let repairs = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
-        let may_lack_data = core.len() < cluster.size() && core.iter().any(repairs);
+        // A fault can damage data on a node's disk, and the node then repairs it from other nodes.
+        // If some nodes are gone, they may have the last good copy, and a request for it must wait.
+        // `believed` is a node's state in memory.
+        let needs_repair = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
+        let may_lack_data = core.len() < cluster.size() && core.iter().any(needs_repair);
         P::must_answer(cluster, core) && self.can_work_with(core) && !may_lack_data
     }
 
+    /// Returns whether clients may wait forever in a simulation: if the protocol says so, or if the
+    /// object itself can block a call, as a lock does.
     fn may_wait(&self, cluster: &Cluster<P>) -> bool {
         P::may_wait(cluster) || can_block::<P::Object>(&self.planned_calls())
     }
@@ -749,7 +810,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
             return declared;
         }
 
-        // Without a disk, a restart may lose the object itself.
+        // The object itself grows, and that is no leak. With a disk, the object is part of the
+        // state that survives a restart. Without one, it is only in memory, so any state may grow.
         let has_disk = size_of::<P::Disk>() > 0;
         if has_disk {
             Growth::Recoverable

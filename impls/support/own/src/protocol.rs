@@ -1,4 +1,8 @@
-//! The trait that you implement for your own protocol.
+//! The trait that you implement for your own protocol, with the types that it needs: the `Disk` for
+//! data that survives a crash, and the `Setup` of a node.
+//!
+//! Below, a *simulation* is one random execution of a cluster, as `tribunal simulate` runs
+//! thousands of. Reports and some names call it a *seed*.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -93,8 +97,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// the disk even without this handler.
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {
         let _ = count;
-        // Tell a search that this default is in use. The end of a save then needs no step of its
-        // own.
+        // The search calls this handler once as a test, and looks at the flag. If it is set, the
+        // protocol has no handler of its own, so the end of a save needs no separate step.
         host.has_ignored_save = true;
     }
 
@@ -132,35 +136,42 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
 
     /// Settings for the command line. [`Host::setting`] returns their values.
     ///
-    /// The default check and simulations try each setting at its least value, and at one above its
-    /// default.
+    /// A check without bounds, and simulations, try each setting at its least value, and at one
+    /// above its default.
     const SETTINGS: &'static [Setting] = &[];
 
     /// Predefined searches, smallest first. `tribunal list profiles` shows them.
     ///
-    /// The default check generates ever wider searches, so most protocols need none of their own.
+    /// A plain `check` generates ever wider searches, so most protocols need none of their own.
     /// Write one for a situation beyond the frontier in its report, such as four timeouts with a
     /// certain setting. Your searches run first, and are then widened too.
     ///
-    /// The default is up to nine small searches, which the default check does not run:
+    /// If you do not override this function, the protocol has the standard searches below: up to
+    /// ten small ones. They serve as a fallback, and the options of `check` decide whether they
+    /// run:
     ///
-    /// - With `--profile` or a bound above 0, such as `--crashes 2`, they replace the generated ones.
-    /// - With `--shard`, `--checkpoint`, `--spill` or `--bounds wide`, they come before the generated
-    ///   ones. `--bounds wide` adds one larger search.
+    /// | options | standard searches | generated searches |
+    /// |---|---|---|
+    /// | none | no | yes |
+    /// | `--profile`, or a bound above 0, such as `--crashes 2` | yes | no |
+    /// | `--shard`, `--checkpoint`, `--spill` | yes, first | yes |
+    /// | `--bounds wide` | yes, first, with one larger search | yes |
     fn profiles() -> Vec<Profile> {
         // Enough for a short lease to end on every clock.
         let ticks = match Self::CLOCK {
             ClockUse::Untimed => 0,
             ClockUse::BoundedDrift { .. } => 12,
         };
+        // Three nodes, with this many writes and reads.
         let bounds = |writes, reads| {
             let bounds = Bounds::of(3).with(Limit::Operations, writes);
             bounds.with(Limit::Reads, reads).with(Limit::Ticks, ticks)
         };
-        // Every order of concurrent operations is checked, so only a few may overlap.
+        // Every order of the messages in flight is checked, so the searches with the most events
+        // allow only two at a time.
         let narrow = |writes| bounds(writes, 1).with(Limit::InFlight, 2);
-        // Sessions repeat no messages, but they break.
-        let repeat = match Self::CHANNEL {
+        // The network's fault. Ordered connections duplicate no messages, but they break.
+        let network_fault = match Self::CHANNEL {
             Channel::Unordered => Limit::Duplicates,
             Channel::Fifo => Limit::Breaks,
         };
@@ -170,19 +181,19 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         let all = [
             Profile::new(
                 "restarts",
-                narrow(1).with(Limit::Crashes, 1).with(repeat, 1),
+                narrow(1).with(Limit::Crashes, 1).with(network_fault, 1),
             )
             .finds("a message from before a crash arrives again after it"),
             Profile::new("reads", bounds(1, 2).with(Limit::InFlight, 3))
                 .finds("the second of two reads returns older data, or the reply to the first"),
-            Profile::new("copies", narrow(2).with(repeat, 1))
+            Profile::new("copies", narrow(2).with(network_fault, 1))
                 .finds("a late duplicate undoes a newer write"),
             // Unlike a crash, a halt is never followed by a restart.
             Profile::new("halts", bounds(1, 1).with(Limit::Halts, 1))
                 .finds("nodes wait for a node that has stopped for good"),
             Profile::new("writes", bounds(2, 0).with(Limit::Crashes, 1))
                 .finds("a crash leaves a write half done"),
-            Profile::new("repeats", bounds(1, 1).with(repeat, 1))
+            Profile::new("repeats", bounds(1, 1).with(network_fault, 1))
                 .finds("a duplicate reply is counted twice"),
             Profile::new(
                 "timers",
@@ -198,6 +209,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         let keys = Self::Object::HAS_KEYS.then_some(keys);
         let answers = Self::ANSWERS_AFTER.map(|_| answers);
         let all = keys.into_iter().chain(all).chain(answers);
+        // `Profile::on_request` keeps a search out of a plain `check`.
         within_assumptions::<Self>(all.map(Profile::on_request))
     }
 
@@ -301,19 +313,23 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// True if every hundredth simulation (*seed*) has about 200 operations. If the state of the
+    /// True if every hundredth simulation has about 200 operations. If the state of the
     /// object is large, checking such a history can take seconds.
     const HAS_LONG_SEEDS: bool = false;
 
-    /// The values that seeds choose from for up to four settings, by name. Progress is expected
-    /// with each value. Other settings vary too, but then only the whole cluster must make
-    /// progress.
+    /// The values from which simulations choose, for some of your settings: `("quorum", &[2, 3])`.
+    /// There is room for four settings.
+    ///
+    /// By listing a value, you say that [`Self::must_progress`] holds with it. Simulations also
+    /// vary the settings that are not listed. But such a setting might change how many failures the
+    /// protocol tolerates, so those simulations expect progress only if all nodes are up.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] = &[];
 
-    /// True if properties can ask which node answered an operation, with `answered_by()` of its
-    /// progress. Tracking this multiplies the states.
+    /// True if properties can ask which node answered an operation. Tracking this multiplies the
+    /// states.
     ///
-    /// `cluster.operations()[i]` is the progress of an operation, and `model.call(i)` its call.
+    /// For the operation `i`, that node is `cluster.operations()[i].answered_by()`, and its call is
+    /// `model.call(i)`.
     const NOTES_WHO_ANSWERS: bool = false;
 
     /// True if the protocol has leaders, which faults can target.
@@ -324,9 +340,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         false
     }
 
-    /// Describes the node's copy of the replicated state: its position, and a digest of the state.
-    /// This is for protocols in which all nodes go through the same states. Runs compare the
-    /// digests of nodes at the same position.
+    /// Returns `(position, digest)` for the node's copy of the replicated state: how many updates
+    /// it has applied, and a hash of the result. This is for protocols in which all nodes go
+    /// through the same states. Runs compare the digests of nodes at the same position.
     fn copy(&self) -> Option<(u64, u64)> {
         None
     }
@@ -337,9 +353,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Returns whether further damage could lose data: the node knows of damage that is not
-    /// repaired yet, or holds the only copy of some data. Disks are damaged only while no node
-    /// returns true.
+    /// Returns whether a repair of damaged data is still needed (see [`Disk`]): the node knows of
+    /// damage that is not repaired yet, or holds the only copy of some data. Further damage could
+    /// then lose data, so disks are damaged only while no node returns true.
     fn repairs(&self, setup: &Setup) -> bool {
         let _ = setup;
         false
@@ -367,8 +383,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// The version of messages and saved data. Nodes and disks with another version are refused.
     const FORMAT: u32 = 1;
 
-    /// The fixes that earlier releases lack. To replay a trace of such a release, a node must
-    /// behave as it did then. [`Setup::has_bug`] tells the node when to leave a fix out.
+    /// The fixes that earlier releases lack. A server can record its inputs and outputs in a
+    /// *trace*. To replay a trace of an earlier release, a node must behave as it did then.
+    /// [`Setup::has_bug`] tells the node when to leave a fix out.
     #[doc(hidden)] // for the built-in systems
     const FIXES: &'static [Fix] = &[];
 
@@ -376,15 +393,16 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for the built-in systems
     const STORED_SETTINGS: &'static [Setting] = &[];
 
-    /// Returns the precautions that a host must take if the node's folder may replace a lost
-    /// folder.
+    /// Returns how a server must treat a node that starts with an empty data folder, and so may
+    /// have lost its data.
     #[doc(hidden)] // for the built-in systems
     fn folder_guard(setup: &Setup) -> FolderGuard {
         let _ = setup;
         FolderGuard::default()
     }
 
-    /// The parts of the protocol that no search and no seed executes, for the report of a valid check.
+    /// The parts of the protocol that no search and no simulation executes, for the report of a
+    /// valid check.
     #[doc(hidden)] // for the built-in systems
     const UNSEARCHED: Option<&'static str> = None;
 
@@ -405,7 +423,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         false
     }
 
-    /// The number of clients that share the operations of a search or a seed, if each has several.
+    /// Returns the number of clients among which a search or a simulation divides its operations.
+    /// `None` gives each operation a client of its own.
     #[doc(hidden)] // for stateright's actors
     fn shared_clients(setup: &Setup) -> Option<usize> {
         let _ = setup;
@@ -432,10 +451,10 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     }
 }
 
-/// The number of timeouts in a default search without clients. Nothing else could start any work.
+/// The number of timeouts in a standard search without clients. Nothing else could start any work.
 const TIMEOUTS_WITHOUT_CLIENTS: u8 = 2;
 
-/// Removes the events that a protocol's assumptions rule out from the default searches, and drops
+/// Removes the events that a protocol's assumptions rule out from the standard searches, and drops
 /// duplicate searches.
 fn within_assumptions<P: Protocol>(profiles: impl Iterator<Item = Profile>) -> Vec<Profile> {
     let assumed = Assumptions::new(P::CHANNEL, &P::assumptions());

@@ -1,7 +1,12 @@
-//! A protocol as a server process, and its interface for runs.
+//! Makes a user's `Protocol` a server process, for `tribunal run`.
 //!
-//! `Object::said` decodes a client's call, `Object::say` encodes one, and `Object::tell` encodes a
-//! response.
+//! The shared runtime supplies the sockets, the disk and the timers. `Node<P>` wraps the protocol
+//! as a state machine, and this file gives it the two traits that the runtime needs: `Service`, for
+//! the JSON of clients, and `ServerMachine`, for the command line. A `BuiltIn` describes such a
+//! server to the harness, whoever wrote it.
+//!
+//! The JSON comes from the protocol's `Object`, its sequential specification. `Object::say` encodes
+//! a call, `Object::said` decodes one, and `Object::tell` encodes a response.
 
 use std::any::Any;
 
@@ -52,8 +57,9 @@ pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     })
 }
 
-/// Adds the protocol's fixes, settings and workload to the description of a server. The fixes are
-/// the changes in behaviour since earlier releases, whose traces are replayed without them.
+/// Adds the protocol's settings, its default workload and its *fixes* to the description of a
+/// server. A fix is a change of behaviour since an earlier release. The steps that a node of that
+/// release has recorded, its *trace*, are replayed without the fix.
 fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
     let mut system = system.with_fixes(replicated::FIXES).with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
@@ -64,6 +70,8 @@ fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
     system.workload = match P::Object::HAS_TRANSACTIONS {
         // This workload runs transactions, and checks them for snapshot isolation.
         true => "snapshots",
+        // Any other protocol gets a workload that is made from its object's calls, and has the
+        // protocol's name.
         false => P::NAME,
     };
     system
@@ -71,12 +79,13 @@ fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
 
 impl<P: Protocol> Service for Node<P> {
     fn request(kind: &str, body: &Body) -> Result<CallOf<P>, Refusal> {
-        // Such a protocol also accepts a transaction in several requests, from `begin` to `commit`.
+        // A protocol with `SPANS_REQUESTS` also accepts a transaction in several requests, from
+        // `begin` to `commit`.
         if P::SPANS_REQUESTS
             && let Some(step) = spanning::parse_request(kind, body)?
         {
-            // Convert through `Any`: the compiler cannot know that the protocol's calls are
-            // transactions.
+            // Only a protocol whose object is `Transactions` may set that constant. The compiler
+            // cannot know that, so convert the call through `Any`.
             let call: Box<dyn Any> = Box::new(step.into_call());
             return Ok(*call.downcast().expect("its object is `Transactions`"));
         }
@@ -133,11 +142,11 @@ impl<P: Protocol> ServerMachine for Node<P> {
         P::STORED_SETTINGS.iter().map(with_value).collect()
     }
 
-    /// Builds the setup from `role`, the options with which the node was started.
-    fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
+    /// Builds the setup from the options on the node's command line.
+    fn config(options: &NodeConfig) -> Result<Setup, ConfigError> {
         let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
-            let Some(text) = role.settings.get(setting.name) else {
+            let Some(text) = options.settings.get(setting.name) else {
                 return Ok((setting.name, setting.default));
             };
             let within = setting.least..=setting.most;
@@ -150,9 +159,10 @@ impl<P: Protocol> ServerMachine for Node<P> {
             }
         });
         Ok(Setup {
-            id: role.node,
-            nodes: all_nodes(role).collect(),
-            bug: wrong_version(role, P::BUGS, named)?,
+            id: options.node,
+            nodes: all_nodes(options).collect(),
+            // The seeded bug that `--bug` names, if any.
+            bug: wrong_version(options, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
             // Clients talk to this protocol, not to a subprotocol within it.

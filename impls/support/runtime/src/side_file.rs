@@ -1,4 +1,11 @@
-//! Bulk data: bytes in a file next to a node's journal, where they may be damaged.
+//! *Bulk data*: bytes that a server stores outside its journal, in a *bulk file*, where a run may
+//! damage them.
+//!
+//! A protocol puts a [`Bulk`] anywhere in its records. When a record is written to the journal, the
+//! bytes must go to the bulk file, and the journal gets only `(position, length)`. But serde cannot
+//! pass a file to a `Serialize` or `Deserialize` implementation. So the journal sets a thread-local
+//! variable, `TARGET`, around each call of serde, with `write_bulk` or `read_bulk`. Without a
+//! target, as in a message, the bytes are serialized in place.
 
 use std::cell::RefCell;
 
@@ -26,12 +33,15 @@ impl Bulk {
     }
 }
 
-/// The place that holds the bytes of `Bulk` values while this thread serializes or deserializes.
-/// Without a target, the bytes are inline.
+/// The place for the bytes of `Bulk` values while this thread serializes or deserializes.
 enum BulkTarget {
-    /// A file next to the journal. When writing, `bytes` belong at `start`. When reading, `start`
-    /// is the furthest position read.
-    File { start: u64, bytes: Vec<u8> },
+    /// A bulk file. One call either writes or reads:
+    ///
+    /// | | `bytes` | `offset` |
+    /// |---|---|---|
+    /// | writing | the new bytes so far | the place in the file where they will be appended |
+    /// | reading | the whole file | the end of the furthest value that has been read |
+    File { offset: u64, bytes: Vec<u8> },
     /// Nowhere: the bytes are left out.
     Discard,
 }
@@ -39,27 +49,30 @@ enum BulkTarget {
 thread_local!(static TARGET: RefCell<Option<BulkTarget>> = const { RefCell::new(None) });
 
 /// Serializes a value for a journal. Also returns the bytes of all its [`Bulk`] data, which belong
-/// at `start` in the bulk file.
-pub(crate) fn write_bulk<T>(start: u64, write: impl FnOnce() -> T) -> (T, Vec<u8>) {
-    with_side_file(start, Vec::new(), write)
+/// at `offset` in the bulk file.
+pub(crate) fn write_bulk<T>(offset: u64, write: impl FnOnce() -> T) -> (T, Vec<u8>) {
+    with_bulk_file(offset, Vec::new(), write)
 }
 
 /// Deserializes a value from a journal, given the content of its bulk file.
 pub(crate) fn read_bulk<T>(bytes: Vec<u8>, read: impl FnOnce() -> T) -> T {
-    with_side_file(0, bytes, read).0
+    with_bulk_file(0, bytes, read).0
 }
 
-/// While deserializing, returns the furthest position that has been read in the bulk file. While
-/// serializing, returns the position at which the new bytes begin.
+/// Within `read_bulk`, returns how much of the bulk file the values so far have used. A recovery
+/// adds that to the size of a checkpoint. Within `write_bulk`, returns the offset at which the new
+/// bytes begin.
 pub(crate) fn bulk_position() -> u64 {
     TARGET.with_borrow(|target| match target {
-        Some(BulkTarget::File { start, .. }) => *start,
+        Some(BulkTarget::File { offset, .. }) => *offset,
         _ => 0,
     })
 }
 
-/// Calls `write`, which serializes a value without the bytes of its `Bulk` data. The check of a
-/// trace uses this to tell whether two states differ only in damaged bulk data.
+/// Calls `write`, which serializes a value without the bytes of its `Bulk` data. After a run, the
+/// harness compares the data that each node found at a restart with the data that it had written.
+/// With this function, it can tell that the two differ only in bulk data, which the run may have
+/// damaged on purpose.
 pub(crate) fn without_bulk<T>(write: impl FnOnce() -> T) -> T {
     let before = TARGET.replace(Some(BulkTarget::Discard));
     let done = write();
@@ -67,8 +80,9 @@ pub(crate) fn without_bulk<T>(write: impl FnOnce() -> T) -> T {
     done
 }
 
-fn with_side_file<T>(start: u64, bytes: Vec<u8>, act: impl FnOnce() -> T) -> (T, Vec<u8>) {
-    TARGET.set(Some(BulkTarget::File { start, bytes }));
+/// Runs `act` with a bulk file as the target. Returns its result, and the target's bytes.
+fn with_bulk_file<T>(offset: u64, bytes: Vec<u8>, act: impl FnOnce() -> T) -> (T, Vec<u8>) {
+    TARGET.set(Some(BulkTarget::File { offset, bytes }));
     let done = act();
     match TARGET.take() {
         Some(BulkTarget::File { bytes, .. }) => (done, bytes),
@@ -79,17 +93,17 @@ fn with_side_file<T>(start: u64, bytes: Vec<u8>, act: impl FnOnce() -> T) -> (T,
 impl Serialize for Bulk {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // With a target, only the position and the length of the bytes are serialized.
-        let place = TARGET.with_borrow_mut(|target| match target {
+        let extent = TARGET.with_borrow_mut(|target| match target {
             None => None,
             Some(BulkTarget::Discard) => Some((0, 0)),
-            Some(BulkTarget::File { start, bytes }) => {
-                let place = *start + bytes.len() as u64;
+            Some(BulkTarget::File { offset, bytes }) => {
+                let position = *offset + bytes.len() as u64;
                 bytes.extend(&self.0);
-                Some((place, self.0.len() as u64))
+                Some((position, self.0.len() as u64))
             }
         });
-        match place {
-            Some(place) => place.serialize(serializer),
+        match extent {
+            Some(extent) => extent.serialize(serializer),
             None => self.0.serialize(serializer),
         }
     }
@@ -100,15 +114,15 @@ impl<'de> Deserialize<'de> for Bulk {
         if TARGET.with_borrow(Option::is_none) {
             return Vec::deserialize(deserializer).map(Bulk);
         }
-        let (place, length) = <(u64, u64)>::deserialize(deserializer)?;
-        let end = place.saturating_add(length);
+        let (position, length) = <(u64, u64)>::deserialize(deserializer)?;
+        let end = position.saturating_add(length);
         Ok(TARGET.with_borrow_mut(|target| {
-            let Some(BulkTarget::File { start, bytes }) = target else {
+            let Some(BulkTarget::File { offset, bytes }) = target else {
                 return Bulk::default();
             };
-            *start = end.max(*start);
+            *offset = end.max(*offset);
             // A damaged file may be too short. Return the bytes that are there.
-            let [from, until] = [place, end].map(|place| bytes.len().min(place as usize));
+            let [from, until] = [position, end].map(|position| bytes.len().min(position as usize));
             Bulk(bytes[from..until].to_vec())
         }))
     }

@@ -1,4 +1,11 @@
-//! The systems of the running program: the shipped ones, and those that a user's own program adds.
+//! The list of systems that the commands of this process can name.
+//!
+//! Tribunal is also a library. A user's program *adds* its protocols, and then offers the usual
+//! commands for them and for the shipped systems.
+//!
+//! The public names here use "own" in two senses. `is_own` asks whether the user has added a
+//! system. `own_protocols` are all systems that are written with the trait `Protocol` of the crate
+//! `tribunal_own`, which includes some shipped ones.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +20,7 @@ pub const HAS_BUILT_IN: bool = cfg!(feature = "built-in-systems");
 
 static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
     added: Vec::new(),
-    is_alone: false,
+    hides_built_in: false,
 });
 
 /// A lock that every running command of a test holds for reading. A protocol may be replaced only
@@ -22,13 +29,12 @@ static TEST_COMMANDS: RwLock<()> = RwLock::new(());
 
 struct ProgramSystems {
     added: Vec<Registration>,
-    /// True if the built-in systems are left out.
-    is_alone: bool,
+    hides_built_in: bool,
 }
 
 impl ProgramSystems {
-    fn add(&mut self, added: &[Registration], is_alone: bool) {
-        self.is_alone = is_alone;
+    fn add(&mut self, added: &[Registration], hides_built_in: bool) {
+        self.hides_built_in = hides_built_in;
         for system in added {
             if !self.added.iter().any(|known| known.name == system.name) {
                 self.added.push(*system);
@@ -56,39 +62,41 @@ pub fn run_with<T>(added: &[Registration], command: impl FnOnce() -> T) -> T {
 
 /// Registers the protocols, and returns a guard that stops other tests from replacing them.
 fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
+    // A *namesake* is a different protocol with the same name. The same protocol may be registered
+    // again.
     let is_in_the_way = |known: &Registration| added.iter().any(|it| it.is_namesake_of(known));
+    let hides_built_in = false;
 
     let shared = TEST_COMMANDS.read();
     let mut program = PROGRAM.write();
     if !program.added.iter().any(is_in_the_way) {
-        // With `false`, a test also sees the built-in systems.
-        program.add(added, false);
+        program.add(added, hides_built_in);
         return shared;
     }
     // Another protocol has one of the names. Release both locks, and wait for all running commands.
     drop((program, shared));
 
-    let alone = TEST_COMMANDS.write();
+    let exclusive = TEST_COMMANDS.write();
     let mut program = PROGRAM.write();
     program.added.retain(|known| !is_in_the_way(known));
-    program.add(added, false);
-    RwLockWriteGuard::downgrade(alone)
+    program.add(added, hides_built_in);
+    RwLockWriteGuard::downgrade(exclusive)
 }
 
 fn with_program<T>(what: impl FnOnce(&ProgramSystems) -> T) -> T {
     what(&PROGRAM.read())
 }
 
-/// All systems, the user's own first. For duplicate names, the first one wins.
+/// All systems, with the added ones first. For duplicate names, the first one wins.
 pub fn systems() -> Vec<System> {
-    let (own, is_alone) = with_program(|program| (program.added.clone(), program.is_alone));
-    let shipped = crate::all().iter().filter(|_| !is_alone);
-    let all = own.into_iter().map(System::from).chain(shipped.copied());
+    let (added, hides_built_in) = with_program(|it| (it.added.clone(), it.hides_built_in));
+    let shipped = crate::all().iter().filter(|_| !hides_built_in);
+    let all = added.into_iter().map(System::from).chain(shipped.copied());
     let mut known = BTreeSet::new();
     all.filter(|system| known.insert(system.name)).collect()
 }
 
-/// The systems that implement `Protocol`.
+/// The systems that implement `Protocol`, whether they are shipped or added.
 pub fn own_protocols() -> Vec<Registration> {
     let own = systems().into_iter().filter_map(|system| system.own);
     own.collect()
@@ -101,10 +109,12 @@ pub fn own_protocol(name: &str) -> Option<Registration> {
 
 /// Returns whether the user's program has added a system with this name.
 pub fn is_own(name: &str) -> bool {
-    with_program(|program| program.added.iter().any(|own| own.name == name))
+    with_program(|program| program.added.iter().any(|added| added.name == name))
 }
 
-/// All servers, including *toys*, which are only for demonstration and may have no model.
+/// The servers of all systems that `run` can start. The type `BuiltIn` describes any such server,
+/// also that of an added protocol. The list includes *toys*: examples that are only for
+/// demonstration, and need not have a model for `check`.
 pub fn all_servers() -> Vec<&'static BuiltIn> {
     let all = systems().into_iter();
     all.filter_map(|system| system.server).collect()

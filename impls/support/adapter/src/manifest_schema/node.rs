@@ -1,7 +1,12 @@
-//! `[node]`: the program of a local node, or the commands that control a remote one.
+//! Reads the table `[node]` of a manifest. A *local* node is a process that the harness starts with
+//! the key `command`. A *remote* node runs elsewhere, and the harness only controls it, with
+//! commands such as `start` and `kill`.
 //!
-//! [`NodeFields`] has every key. [`local_program`] and [`remote_commands`] take it apart without
-//! `..`, so a new key compiles only when each of them uses or refuses it.
+//! serde reads the table into [`NodeFields`], which has the keys of both kinds. `NodeTable::read`
+//! then checks them, and builds a [`NodeTable`]. [`local_program`] and [`remote_commands`] take the
+//! fields apart without `..`, so a new key compiles only when each of them uses or refuses it.
+//!
+//! The doc comments of `NodeFields` become the manual's reference of these keys.
 
 #![deny(dead_code, unused_variables)]
 
@@ -56,7 +61,8 @@ pub struct Program {
     pub command: Command<Template>,
     /// True if nodes tell each other their own addresses, which rules out a proxy between them.
     pub advertises: bool,
-    /// The ports of each node, if all of them use 127.0.0.1.
+    /// The ports of each node, if all nodes listen on 127.0.0.1 instead of on addresses of their
+    /// own.
     pub localhost_ports: Option<LocalhostPorts>,
     /// True if every message between nodes is a line, so that single messages can be lost.
     pub sends_lines: bool,
@@ -136,6 +142,9 @@ struct NodeFields {
     /// A probe that passes when the node is ready. By default, the node is ready when its first
     /// port accepts connections.
     ready: Option<NodeProbe>,
+    // `leads` is a pattern under `log-means`: it matches the log line with which a node announces
+    // that it leads. If the pattern has a group `shard`, the node leads only that shard, and not
+    // the cluster.
     /// A probe that passes on the leader, so that the nemesis can target it. By default, the leader
     /// is the node with the highest term in the log pattern `leads`, unless that captures a
     /// `shard`.
@@ -143,6 +152,14 @@ struct NodeFields {
     /// A command that prints the node's local state in a fixed order, without times or counters. In
     /// the end, it must print the same for all replicas, within 60 s each.
     digest: Option<Command<Template>>,
+    // A *standby* is a healthy node that refuses clients, such as a replica that takes no writes.
+    // Without this key, a run has to find out by itself what a refusal means. The second paragraph
+    // below describes two ways in which it does:
+    //
+    // - Refusals that already occur before the first fault are normal.
+    // - In a sharded store, one successful write does not show that a failed node was replaced,
+    //   because it may have gone to another shard. So the run writes many keys, to reach every
+    //   shard.
     /// `true` if a node may refuse all clients while other nodes serve. The default is `false`.
     ///
     /// Without this key, a run learns before its first fault whether refusals are normal. While a
@@ -187,6 +204,9 @@ struct NodeFields {
     /// matches several folders, the newest version comes first. An entry `"$PATH"` moves `PATH` to
     /// that place in the list.
     path: Option<Vec<String>>,
+    // A node that keeps exiting counts as crashed at its sixth exit within 10 s. But some servers
+    // exit whenever a node that they depend on is unreachable. So there is no such limit whenever
+    // that can be the cause. The second paragraph lists those situations.
     /// `"on-failure"` restarts a node that fails, and `"always"` also one that exits with 0. By
     /// default, any exit is a crash. With this key, the sixth exit within 10 s is one, unless the
     /// node may only be missing another node.
@@ -298,7 +318,8 @@ impl TryFrom<NodeFields> for NodeTable {
     }
 }
 
-/// The keys of `[node]` within a service. Such a node is local, and may have no port.
+/// The keys of `[node]` within a table `[service.NAME]`. Such a node is local, and need not have a
+/// port.
 #[derive(Deserialize)]
 #[serde(try_from = "NodeFields")]
 pub(super) struct ServiceNodeTable(pub NodeTable);
@@ -323,16 +344,14 @@ impl TryFrom<NodeFields> for ServiceNodeTable {
 
         let has_probe = fields.ready.is_some();
         let mut table = NodeTable::read(fields)?;
-        // A worker has no port to probe, so by default it is ready while its process runs.
+        // A node without a port, such as a background worker, cannot be probed by a connection. So
+        // by default, it is ready while its process runs.
         if table.ports.is_empty() {
             if !has_probe {
                 table.ready = NodeProbe::Running;
             }
-            if [&table.ready]
-                .into_iter()
-                .chain(&table.leader)
-                .any(NodeProbe::needs_first_port)
-            {
+            let mut probes = [&table.ready].into_iter().chain(&table.leader);
+            if probes.any(NodeProbe::needs_first_port) {
                 return Err(
                     "expected `ports`, or a port in the probe, as in \"7000/health\"".into(),
                 );
@@ -353,10 +372,11 @@ impl NodeTable {
         NodeTable::read(NodeFields::default()).expect("a node that runs elsewhere needs no key")
     }
 
+    /// Checks the keys, and fills in the defaults. The node is local if it has a `command`.
     fn read(fields: NodeFields) -> Result<NodeTable, String> {
-        // If `log-means` has a pattern for `leads`, the logs show the leader, and no probe is
-        // needed. The probe `Running` then makes every running node a candidate, and the run picks
-        // one by its log.
+        // If `log-means` has a pattern for `leads`, the logs show the leader, and the manifest
+        // needs no `leader` probe. The default is then the probe `Running`, which every running
+        // node passes. The run picks the leader among them by their logs.
         let logs_leader = fields.log_means.as_ref().and_then(LogMeanings::leads);
 
         let ports = match (&fields.ports, &fields.localhost_ports) {
@@ -364,6 +384,7 @@ impl NodeTable {
                 return Err("expected no `ports` next to `localhost-ports`".into());
             }
             (Some(ports), None) => ports.0.clone(),
+            // Each node has other ports, and those of n1 stand for all.
             (None, Some(ports)) => ports.of(1).to_vec(),
             (None, None) => Vec::new(),
         };
@@ -550,9 +571,12 @@ fn refuse_local_key<T>(key: &str, value: Option<T>) -> Result<(), String> {
 }
 
 impl NodeTable {
-    /// Checks that the table fits these nodes. The error has the wrong field, and advice.
+    /// Checks that the table fits `nodes`, the manifest's number or list of nodes: remote nodes
+    /// need addresses there, and local ones must have none. The error has the wrong key, and
+    /// advice.
     pub(super) fn check(&self, nodes: &Nodes) -> Result<(), (&'static str, String)> {
         match (nodes, &self.runs) {
+            // The nodes of a `[service.NAME]` are always local.
             (Nodes::InStack(..), _) => Ok(()),
             (Nodes::Count(_) | Nodes::Named(_), Deployment::Here(_)) => Ok(()),
             (Nodes::Count(_) | Nodes::Named(_), Deployment::Elsewhere(_)) => {

@@ -1,7 +1,15 @@
-//! `[service.NAME]`: one kind of node among several.
+//! Reads the tables `[service.NAME]` of a manifest. A system with several kinds of node, such as an
+//! application and its database, has one such table for each kind, instead of `[node]`. All its
+//! services together are its *stack*.
 //!
-//! A service has the keys of `[node]`. It also has its own copies of the tables that are at the top
-//! level in a manifest with one kind of node, such as `[contract]`.
+//! A service has the keys of `[node]`, and those of `ServiceFields`. The latter include the tables
+//! that are at the top level in a manifest with one kind of node, such as `[contract]`. The
+//! manifest's parser calls these functions in turn:
+//!
+//! 1. `take_services` removes the tables from the parsed TOML, and reads each by itself.
+//! 2. `set_services`, once the rest of the manifest is read, checks the dependencies, and chooses
+//!    the services that get clients.
+//! 3. `lay_out_services` numbers all nodes. It runs again if `--nodes` changes a count.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,9 +33,12 @@ use crate::toml_fields::{self, TomlError};
 /// The number of nodes of some services, by their names.
 pub type NodeCounts = BTreeMap<String, u8>;
 
-/// The names that a service cannot have. They already have a meaning in `--targets` or in a
-/// schedule, or name a program's folder of assertions. A service may have the name of a role, such
-/// as `coordinator`, and then hides that role.
+/// The names that a service cannot have. A service's name can stand where these words already have
+/// a meaning, in `--targets` or in a schedule. The last is the name of the folder in which a run
+/// collects the driver's assertions; those of each node go into a folder with the node's name.
+///
+/// `--targets` also knows roles, such as `leader` and `coordinator`. A service may have such a
+/// name, and the word then means the service.
 const RESERVED_NAMES: [&str; 9] = [
     "one",
     "minority",
@@ -55,7 +66,8 @@ const TABLES_OF_SERVICES: [(&str, &str); 8] = [
     ("fault", "write [service.NAME.fault.FAULT]"),
 ];
 
-/// The keys about running nodes or faults, which a service with `once` may not have.
+/// The keys that need a *lasting* service, which runs all the time. A service with `once` is a job
+/// that runs only during the start, so it may not have them.
 pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 15] = [
     "ready",
     "leader",
@@ -78,16 +90,22 @@ pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 15] = [
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ServiceTable {
     pub name: String,
+    /// The keys that the service shares with `[node]`.
     pub node: NodeTable,
+    /// The keys that only a service has.
     pub own: ServiceFields,
-    /// The list of all services, and this service's position in it. It is a placeholder until
+    /// The service's nodes, as `Nodes::InStack`: the whole stack, and this service's index in it.
+    /// The count from the file is in `own.nodes`. This is a placeholder until
     /// [`ManifestSchema::lay_out_services`] sets it.
     pub nodes: Nodes,
-    /// The positions of the table and of its `depends-on` in the file.
+    /// The byte offsets of the table and of its `depends-on` in the file, for errors.
     at: usize,
     dependencies_at: usize,
 }
 
+// The manual's reference of these keys is generated from the doc comments. `settings` is listed
+// there although it is no field: `shipped_service.rs` has already consumed that key when this file
+// runs.
 /// The keys of a service that `[node]` does not have.
 ///
 /// # Keys that are read by hand
@@ -203,6 +221,7 @@ pub fn service_name_for(other: &str) -> String {
     format!("service-{name:.32}")
 }
 
+/// Reads one service, whose table begins at the byte offset `at`.
 fn read_service(name: &str, at: usize, table: DeTable<'_>) -> Result<ServiceTable, TomlError> {
     let own_keys = toml_fields::field_names::<ServiceFields>();
     toml_fields::check_fields(&table, &[node_keys(), own_keys].concat())?;
@@ -308,9 +327,9 @@ impl ManifestSchema {
         }
         self.stack = Some(stack);
 
-        // `Stack::new` numbers the nodes of the clients' service first, so node 1 belongs to it.
-        // Copy that service to `node` and `nodes`, for users of this crate that read only these
-        // fields.
+        // Some users of this crate know nothing of services, and read only the fields `node` and
+        // `nodes`. Give them the service that has clients. `Stack::new` numbers that service first,
+        // so node 1 belongs to it.
         if let Some(table) = self.service_table_of(1).cloned() {
             (self.node, self.nodes) = (table.node, table.nodes);
         }
@@ -341,7 +360,7 @@ fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
     let mut waiting: Vec<&ServiceTable> = services.iter().collect();
     while let Some(index) = waiting
         .iter()
-        .position(|it| awaited(it, &waiting).is_none())
+        .position(|it| first_dependency(it, &waiting).is_none())
     {
         waiting.remove(index);
     }
@@ -349,37 +368,40 @@ fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
         return Ok(());
     };
 
-    let circle = follow_to_circle(first, &waiting);
-    let names: Vec<&str> = circle.iter().map(|it| it.name.as_str()).collect();
+    let cycle = follow_to_cycle(first, &waiting);
+    let names: Vec<&str> = cycle.iter().map(|it| it.name.as_str()).collect();
     let what = format!(
         "`depends-on` has a circle, so none of its services could start: {} -> {}; remove one of \
          these steps",
         names.join(" -> "),
         names[0]
     );
-    Err(error_at(circle[0].dependencies_at, what))
+    Err(error_at(cycle[0].dependencies_at, what))
 }
 
 /// Returns the first service in `waiting` on which `service` depends.
-fn awaited<'a>(service: &ServiceTable, waiting: &[&'a ServiceTable]) -> Option<&'a ServiceTable> {
+fn first_dependency<'a>(
+    service: &ServiceTable,
+    waiting: &[&'a ServiceTable],
+) -> Option<&'a ServiceTable> {
     let mut waiting = waiting.iter().copied();
     waiting.find(|other| service.own.depends_on.contains(&other.name))
 }
 
 /// Returns the cycle that the dependencies of `from` lead to. There is always one, because each
 /// service in `waiting` depends on another.
-fn follow_to_circle<'a>(
+fn follow_to_cycle<'a>(
     from: &'a ServiceTable,
     waiting: &[&'a ServiceTable],
 ) -> Vec<&'a ServiceTable> {
-    let mut way = vec![from];
-    while let Some(next) = awaited(way[way.len() - 1], waiting) {
-        if let Some(start) = way.iter().position(|it| it.name == next.name) {
-            return way.split_off(start);
+    let mut path = vec![from];
+    while let Some(next) = first_dependency(path[path.len() - 1], waiting) {
+        if let Some(start) = path.iter().position(|it| it.name == next.name) {
+            return path.split_off(start);
         }
-        way.push(next);
+        path.push(next);
     }
-    way
+    path
 }
 
 pub(super) fn find_service<'a>(
@@ -415,6 +437,7 @@ fn choose_client_services(
         return Ok(named.clone());
     }
 
+    // Guess. An *outermost* service has a port, and no other service depends on it.
     let lasting: Vec<&ServiceTable> = services.iter().filter(|it| !it.own.once).collect();
     let is_outermost = |service: &&ServiceTable| {
         let is_needed = |other: &ServiceTable| other.own.depends_on.contains(&service.name);

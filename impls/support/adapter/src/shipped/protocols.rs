@@ -1,25 +1,41 @@
-//! The protocols for `speaks` in a manifest, with their built-in clients.
+//! Lists the wire protocols for which Tribunal has a built-in client.
+//!
+//! A server that speaks one of them needs no driver from the user. Its manifest names the protocol,
+//! and may give a login:
+//!
+//! ```text
+//! [client]
+//! speaks = "postgres"
+//! user = "test"
+//! isolation = "repeatable-read"
+//! ```
+//!
+//! When the manifest is read, its keys and operations are validated against the protocol's entry in
+//! `PROTOCOLS`. During a run, the built-in client runs in a driver process, and receives these
+//! values as an [`Access`].
 
 use serde::{Deserialize, Serialize};
 
 use super::{OpHandler, etcd, maelstrom, postgres, redis};
 use crate::did_you_mean::did_you_mean;
 
-/// The environment variable that passes [`Access`] to a driver. An argument would not do, because
-/// other users could see the password on the command line.
+/// The environment variable that passes [`Access`] to the driver, as JSON. An argument would not
+/// do, because other users could see the password on the command line.
 pub const VARIABLE: &str = "TRIBUNAL_ACCESS";
 
 /// A protocol with its built-in client.
 pub struct ClientProtocol {
-    /// The protocol's name.
+    /// The value of `speaks` that selects the protocol.
     pub name: &'static str,
-    /// The operations of the client. The default comes first.
+    /// The operations that the client can perform. The first decides the default workload, unless
+    /// the manifest lists its own operations.
     pub operations: &'static [&'static str],
-    /// The further keys that a manifest can use with this protocol.
+    /// The keys under `[client]` that configure this client. The keys of other clients are refused.
     pub takes: &'static [&'static str],
-    /// True if the client can store texts as well as numbers.
+    /// True if the client can store long strings in place of the numbers that workloads write.
     pub takes_large_values: bool,
-    /// Creates a client of the node at an address.
+    /// Creates a client for the node at an address: a closure that performs one operation each time
+    /// it is called.
     pub(super) client: fn(Access, &str) -> OpHandler,
 }
 
@@ -62,6 +78,7 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
         client: etcd::client,
     },
     ClientProtocol {
+        // In etcd's terms, a serializable read is one that may be stale.
         name: "etcd-serializable",
         operations: &["read", "write", "cas"],
         takes: &[],
@@ -92,7 +109,7 @@ pub fn protocol(name: &str) -> Result<&'static ClientProtocol, String> {
     })
 }
 
-/// The isolation level that the client requests.
+/// The isolation level that the PostgreSQL client requests for its transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Isolation {
@@ -114,7 +131,9 @@ impl Isolation {
         }
     }
 
-    /// The level that PostgreSQL guarantees. Its repeatable read is snapshot isolation.
+    /// Returns the checker's name for the guarantee that PostgreSQL gives at this level. Histories
+    /// are checked against it, unless the manifest sets a `level`. PostgreSQL implements repeatable
+    /// read as snapshot isolation.
     pub fn promises(self) -> &'static str {
         match self {
             Isolation::ReadCommitted => "read-committed",
@@ -124,13 +143,14 @@ impl Isolation {
     }
 }
 
-/// The address and login of a server.
+/// The values from the manifest with which a built-in client connects to a node and logs in. The
+/// node's address comes separately.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Access {
     /// The protocol's name.
     pub speaks: String,
-    /// The port, if the address has none.
+    /// The port to use if a node's address has none.
     pub port: Option<u16>,
     /// The user.
     pub user: Option<String>,
@@ -140,17 +160,17 @@ pub struct Access {
     pub database: Option<String>,
     /// The isolation level.
     pub isolation: Isolation,
-    /// A statement with which every transaction ends.
+    /// An SQL statement that the client sends in every transaction, right before `COMMIT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before_commit: Option<String>,
 }
 
 impl Access {
-    /// The password from the manifest, or else from `variable`, which the server's own client reads
-    /// too.
-    pub(super) fn password(&self, variable: &str) -> String {
-        let given = self.password.clone();
-        given.unwrap_or_else(|| std::env::var(variable).unwrap_or_default())
+    /// Returns the password from the manifest, or else from the environment. `env_variable` is the
+    /// variable that the server's own command-line client reads, such as `PGPASSWORD`.
+    pub(super) fn password(&self, env_variable: &str) -> String {
+        let from_manifest = self.password.clone();
+        from_manifest.unwrap_or_else(|| std::env::var(env_variable).unwrap_or_default())
     }
 }
 

@@ -1,9 +1,10 @@
-//! A lock with a lease that ends by the clock (Gray and Cheriton, "Leases", 1989).
+//! An example of a state machine whose safety depends on clocks: a lock with a lease (Gray and
+//! Cheriton, "Leases", 1989).
 //!
 //! Node 1 grants the lock, and the other nodes request it. Each node measures the length of a lease
-//! with its own clock: the holder from its request, the grantor from its answer. The grantor also
-//! waits for the time that the holder's clock may have lost. So there are never two holders,
-//! whatever the clocks show.
+//! with its own clock: the holder from its request, the grantor from its answer. Before it grants
+//! the lock again, the grantor also waits for the time that the holder's clock may have lost. So
+//! there are never two holders, whatever the clocks show. All times are in ticks of a node's clock.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ use crate::machine::*;
 
 /// The node that grants the lock.
 pub const GRANTOR: NodeId = NodeId(1);
-/// The time that one clock may gain on another.
+/// The most ticks by which one clock may be ahead of another, counted from their starts.
 pub const DRIFT: u64 = 1;
 /// The length of a lease, which the paper calls its *term*.
 pub const TERM: u64 = 1;
@@ -25,8 +26,9 @@ pub const BUGS: &[Bug] = &[hasty(
     "Mutual Exclusion",
 )];
 
-/// The name of the node, and the gate of a grant. The gate must be durable, or a restart would
-/// forget the grant.
+/// The configuration of a node. `id` is its name, and `grant` says when a `Granted` may leave the
+/// grantor. With `Gate::Durable`, the message waits until the lease is on disk. The seeded bug uses
+/// `Gate::Now`, so a restart can forget a lease that a node already holds.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "said above")]
 pub struct Config {
@@ -61,7 +63,8 @@ pub struct Acquire;
 pub enum Lock {
     /// Grants the lock. Contains the latest lease, if there was one.
     Grantor(Option<LeaseExpiry>),
-    /// Has the lock until this time of its clock. Contains the open requests.
+    /// Any other node. It has the lock while its clock is below the number, which is 0 before its
+    /// first lease. The list has the clients' requests that wait for the lock.
     Holder(u64, Vec<RequestId>),
 }
 
@@ -91,7 +94,8 @@ impl Machine for Lock {
 
     fn recover(context: Context<'_, Self>, durable: &Option<LeaseExpiry>, _: &mut Out) -> Self {
         match context.config.id {
-            // The clock may have restarted too, so the rest of the lease is unknown.
+            // The clock may have restarted too, so the rest of a lease is unknown. Assume that it
+            // has only just begun.
             GRANTOR => Lock::Grantor(durable.map(|_| LeaseExpiry(context.clock.0 + TERM))),
             _ => Lock::Holder(0, Vec::new()),
         }
@@ -104,18 +108,18 @@ impl Machine for Lock {
                 // The holder's clock may have been `DRIFT` ahead at the request, and be `DRIFT`
                 // behind now. So it may have lost up to twice the drift.
                 let is_free = lease.is_none_or(|LeaseExpiry(until)| clock >= until + 2 * DRIFT);
-                if is_free && let Message::Ask(asked) = message {
+                if is_free && let Message::Ask(asked_at) = message {
                     *lease = Some(LeaseExpiry(clock + TERM));
                     out.persist(vec![LeaseExpiry(clock + TERM)]);
-                    out.send_gated(from, Message::Granted(asked), context.config.grant);
+                    out.send_gated(from, Message::Granted(asked_at), context.config.grant);
                 }
             }
             (Lock::Grantor(_), Input::Request { id, .. }) => {
                 let why = "the grantor asks nobody";
                 out.answer(id, Outcome::Never(why.into()), Gate::Now);
             }
-            (Lock::Holder(_, asking), Input::Request { id, .. }) => {
-                asking.push(id);
+            (Lock::Holder(_, waiting), Input::Request { id, .. }) => {
+                waiting.push(id);
                 out.send(GRANTOR, Message::Ask(clock));
                 out.set_timer(AskAgain, Span::Retry);
             }
@@ -123,14 +127,14 @@ impl Machine for Lock {
                 out.send(GRANTOR, Message::Ask(clock));
                 out.set_timer(AskAgain, Span::Retry);
             }
-            (Lock::Holder(has, asking), Input::Message { message, .. }) => {
-                let Message::Granted(asked) = message else {
+            (Lock::Holder(held_until, waiting), Input::Message { message, .. }) => {
+                let Message::Granted(asked_at) = message else {
                     return;
                 };
-                let until = asked + TERM;
-                *has = until.max(*has);
+                let until = asked_at + TERM;
+                *held_until = until.max(*held_until);
                 out.cancel_timer(AskAgain);
-                for id in asking.drain(..) {
+                for id in waiting.drain(..) {
                     out.answer(id, Outcome::Ok(until), Gate::Now);
                 }
             }

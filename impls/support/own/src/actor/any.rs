@@ -1,5 +1,19 @@
-//! Runs any stateright actors as a protocol without clients, for the macro `actors!`. Their
-//! `ActorModel` gives the assumptions and the properties. The *owner* is the author of that model.
+//! Runs any stateright actors as a Tribunal protocol without clients, for the macro `actors!`.
+//!
+//! The user supplies a function that builds an `ActorModel` for a number of nodes. Each actor
+//! becomes a node, `ModelledNode`. The model's network and `max_crashes` become the protocol's
+//! assumptions. To check the model's properties, `stateright_state` converts each state of
+//! Tribunal's cluster back into an `ActorModelState`.
+//!
+//! Two differences between the checkers need care:
+//!
+//! - In stateright, a save is instant. In Tribunal, it completes in a later step, and the node's
+//!   later messages wait until then. A state in between has no counterpart in stateright, so the
+//!   properties are not evaluated in it.
+//! - In stateright, an actor *ignores* a message if it neither changes its state nor emits
+//!   anything. An unordered network then keeps the message, and offers it again. Tribunal delivers
+//!   a message only once, so where links must lose nothing, the node itself keeps the ignored
+//!   messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -56,7 +70,7 @@ pub struct ActorModels<A: Actor> {
 trait DynActorModel<A: Actor>: Send + Sync {
     fn actors(&self) -> &[A];
 
-    fn first_network(&self) -> &Network<A::Msg>;
+    fn initial_network(&self) -> &Network<A::Msg>;
 
     fn assumptions(&self) -> Vec<Assumption>;
 
@@ -133,7 +147,7 @@ where
         &self.actors
     }
 
-    fn first_network(&self) -> &Network<A::Msg> {
+    fn initial_network(&self) -> &Network<A::Msg> {
         &self.init_network
     }
 
@@ -209,20 +223,21 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
     type Object = ();
 
     fn start(disk: &Self::Disk, host: &mut Host<'_, Self>) -> Self {
-        // Each node sends its own messages of the model's `init_network`, at every start and
-        // restart.
+        // Tribunal's network begins empty, so each node sends its own messages of the model's
+        // `init_network`. It does so after a restart too: a node that has saved nothing cannot tell
+        // a restart from its first start.
         let own = actor_id(host.id());
-        let first = model_of::<S>(host.setup()).first_network().iter_all();
-        let mut first = Vec::from_iter(first.filter(|it| it.src == own));
+        let initial = model_of::<S>(host.setup()).initial_network().iter_all();
+        let mut initial = Vec::from_iter(initial.filter(|it| it.src == own));
         if !matches!(
-            model_of::<S>(host.setup()).first_network(),
+            model_of::<S>(host.setup()).initial_network(),
             Network::Ordered(_)
         ) {
             // stateright keeps unordered messages in a hash table, so sort them to be
             // deterministic.
-            first.sort_by_key(|it| (it.dst, ByHash(it.msg)));
+            initial.sort_by_key(|it| (it.dst, ByHash(it.msg)));
         }
-        for envelope in first {
+        for envelope in initial {
             Self::send(envelope.dst, envelope.msg.clone(), host);
         }
 
@@ -236,11 +251,14 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
         host: &mut Host<'_, Self>,
     ) {
         let (actor, delivery) = (actor_of::<S>(host.setup()), (actor_id(from), message));
-        if self.0.deliver(actor, delivery.clone(), host) {
+        let has_reacted = self.0.deliver(actor, delivery.clone(), host);
+        if has_reacted {
             // The actor's state may have changed, so it may react to messages that it has ignored.
             self.0.offer_ignored(actor, host);
         } else if Self::assumptions().contains(&Assumption::ReliableLinks) {
-            // In stateright, such a network keeps a message until its receiver reacts to it.
+            // Keep the message, as stateright's non-duplicating network does. Other links need not:
+            // an ordered network drops an ignored message in stateright too, and lossy links may
+            // lose any.
             self.0.keep_ignored(delivery);
         }
     }
@@ -262,7 +280,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
 
     fn properties() -> Vec<Property<Self>> {
         let mut properties = Vec::new();
-        for (name, expectation, (check, _)) in Self::owners_properties() {
+        for (name, expectation, (check, _)) in Self::stateright_properties() {
             properties.extend(match expectation {
                 Expectation::Always => {
                     Some(Property::always(name, "it is true in every state", check))
@@ -277,7 +295,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
     }
 
     fn goals() -> Vec<Goal<Self>> {
-        let all = Self::owners_properties();
+        let all = Self::stateright_properties();
         let goals = all.filter(|(_, expectation, _)| *expectation == Expectation::Sometimes);
         let goal = |(name, _, (_, reached))| Goal::new(name, "it is true in some state", reached);
         goals.map(goal).collect()
@@ -287,11 +305,13 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
         first_word(&format!("{message:?}"))
     }
 
-    /// Lets a node's state grow without limit, so that no leak is reported.
+    /// Turns off the check by which a simulation reports a node whose state keeps growing.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
 
+    /// Returns the note that a counterexample shows if it has this kind of fault. The note says
+    /// which part of the user's model allows the fault.
     fn fault_remedy(fault: PathFault) -> Option<&'static str> {
         Some(match fault {
             PathFault::Crash => "the model's `max_crashes` allows that",
@@ -308,7 +328,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
     /// Returns whether the cluster is outside the model's `within_boundary`, where a search stops.
     fn is_beyond(cluster: &Cluster<Self>) -> bool {
         let model = S::models().of_size(cluster.size());
-        !model.is_within_boundary(&|| Self::owners_state(cluster))
+        !model.is_within_boundary(&|| Self::stateright_state(cluster))
     }
 }
 
@@ -348,11 +368,11 @@ fn actor_of<S: ModelledActors>(setup: &Setup) -> &'static S::Actor {
     &model_of::<S>(setup).actors()[usize::from(actor_id(setup.id))]
 }
 
-/// One of the owner's properties as an invariant, and as a goal.
+/// One of the model's properties as an invariant, and as a goal.
 type Checks<P> = (StateCheck<P>, ClusterPredicate<P>);
 
 impl<S: ModelledActors> ModelledNode<S> {
-    /// The checks for each position in the owner's list of properties. A check is a plain function
+    /// The checks for each position in the model's list of properties. A check is a plain function
     /// and cannot capture the position, so each position needs its own.
     const CHECKS: [Checks<Self>; 16] = {
         macro_rules! checks {
@@ -361,7 +381,7 @@ impl<S: ModelledActors> ModelledNode<S> {
         checks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15)
     };
 
-    fn owners_properties() -> impl Iterator<Item = (&'static str, Expectation, Checks<Self>)> {
+    fn stateright_properties() -> impl Iterator<Item = (&'static str, Expectation, Checks<Self>)> {
         let all = S::models().properties.clone();
         let most = Self::CHECKS.len();
         assert!(
@@ -373,12 +393,13 @@ impl<S: ModelledActors> ModelledNode<S> {
         with_checks.map(|((name, expectation), checks)| (name, expectation, checks))
     }
 
+    /// Checks the `always` or `eventually` property at this position.
     fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
-        let is_of_end = S::models().properties[PLACE].1 == Expectation::Eventually;
-        let Some(state) = Self::owners_state(cluster) else {
-            // stateright has no state in which an actor has saved something that is not yet on
-            // disk. Skip an invariant in such a state, but a property of the end does not hold yet.
-            return match is_of_end {
+        let is_eventually = S::models().properties[PLACE].1 == Expectation::Eventually;
+        let Some(state) = Self::stateright_state(cluster) else {
+            // A save is under way. An invariant is checked once it is complete. An `eventually`
+            // property must hold in the end, and this state is not the end yet.
+            return match is_eventually {
                 true => Err("an actor still waits for its disk".to_owned()),
                 false => Ok(()),
             };
@@ -389,8 +410,9 @@ impl<S: ModelledActors> ModelledNode<S> {
         }
     }
 
+    /// Returns whether the `sometimes` property at this position holds.
     fn is_reached<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> bool {
-        Self::owners_state(cluster).and_then(|state| Self::holds(PLACE, state)) == Some(true)
+        Self::stateright_state(cluster).and_then(|state| Self::holds(PLACE, state)) == Some(true)
     }
 
     fn holds(place: usize, state: ActorModelState<S::Actor>) -> Option<bool> {
@@ -398,12 +420,12 @@ impl<S: ModelledActors> ModelledNode<S> {
         model.holds(&S::models().properties[place], state)
     }
 
-    /// Converts the cluster to stateright's state. There is no such state while an actor waits for
-    /// its disk.
-    fn owners_state(cluster: &Cluster<Self>) -> Option<ActorModelState<S::Actor>> {
+    /// Converts the cluster to stateright's state. Returns `None` while any node's messages wait
+    /// for a save.
+    fn stateright_state(cluster: &Cluster<Self>) -> Option<ActorModelState<S::Actor>> {
         let mut state = ActorModelState {
             actor_states: Vec::new(),
-            network: Self::owners_network(cluster),
+            network: Self::stateright_network(cluster),
             timers_set: Vec::new(),
             random_choices: Vec::new(),
             crashed: vec![false; cluster.size()],
@@ -411,8 +433,7 @@ impl<S: ModelledActors> ModelledNode<S> {
             actor_storages: Vec::new(),
         };
         for node in cluster.nodes() {
-            // `shown` is `None` while the node waits for its disk. `.0.0` unwraps `Node` and
-            // `ModelledNode`.
+            // `shown` is `None` for such a node. `.0.0` unwraps `Node` and `ModelledNode`.
             let hosted = &cluster.shown(node)?.0.0;
             let (mut timers, mut choices) = (Timers::new(), RandomChoices::default());
             // A wakening is what a timer stands for: a timeout, or one case of a random choice.
@@ -436,7 +457,7 @@ impl<S: ModelledActors> ModelledNode<S> {
 
     /// Returns stateright's network with the messages in flight, and those that actors have
     /// ignored.
-    fn owners_network(cluster: &Cluster<Self>) -> Network<MessageOf<S>> {
+    fn stateright_network(cluster: &Cluster<Self>) -> Network<MessageOf<S>> {
         let envelopes = cluster.messages().map(|it| Envelope {
             src: actor_id(it.from),
             dst: actor_id(it.to),
@@ -454,7 +475,7 @@ impl<S: ModelledActors> ModelledNode<S> {
         });
 
         let envelopes = envelopes.chain(ignored);
-        match S::models().of_size(cluster.size()).first_network() {
+        match S::models().of_size(cluster.size()).initial_network() {
             Network::UnorderedDuplicating(..) => Network::new_unordered_duplicating(envelopes),
             Network::UnorderedNonDuplicating(_) => Network::new_unordered_nonduplicating(envelopes),
             Network::Ordered(_) => Network::new_ordered(envelopes),

@@ -1,8 +1,23 @@
-//! Runs the stateright actor of a register as a protocol, with clients like those of stateright,
-//! for the macro `actor!`.
+//! Runs the stateright actor of a register's server as a Tribunal protocol, for the macro `actor!`.
 //!
-//! Here, a *model* is a search or a simulation, as opposed to real processes. Its *planned
-//! operations* are the clients' operations, numbered from 0.
+//! In stateright, clients are actors too: they send `Put` and `Get`, and any server can send them
+//! `PutOk` or `GetOk`. In Tribunal, a client sends a request to one node, and only that node can
+//! answer it. So `ActorNode` translates:
+//!
+//! 1. `on_request` turns a request into a `Put` or `Get` from a made-up client actor.
+//! 2. The actors exchange their own messages, as `ActorMessage::Peer`. They are wrapped in
+//!    `ByHash`, because a protocol's messages need an order, and an actor's have none.
+//! 3. Some actor sends `PutOk` or `GetOk` to the made-up client. The client's id tells `send` which
+//!    node has the request. If that is another node, the response travels there as
+//!    `ActorMessage::Answer`.
+//!
+//! | actor id | meaning |
+//! |---|---|
+//! | 0, 1, 2, … | the servers n1, n2, n3, … |
+//! | `(c + 1) * 256 + n` | client `c`, whose request is at node `n`, where 1 means n1 |
+//!
+//! Tribunal's clients write the numbers 1, 2, …, and a register begins as nil. The actor sees the
+//! letters `'A'`, `'B'`, …, and begins with its `FIRST_VALUE`.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -26,16 +41,21 @@ use crate::model::Cluster;
 use crate::objects::{Register, RegisterCall};
 use crate::protocol::{Protocol, Setup};
 
+// By default, each request comes from a new client. That would never test an actor that keeps state
+// for each client, such as its last request. So with `clients=2`, two clients take turns with the
+// operations. The setting applies only to searches and simulations.
 settings! {
     CLIENTS = "clients", 0 in 0..=3:
         "in a model, the clients that ask again and again; 0 for a new one for each request";
 }
 
-/// The distance between the request ids of a model's consecutive planned operations. The ids in
-/// between are for further attempts at the same operation.
+/// A search or a simulation has a fixed list of operations, its *plan*. It gives attempt `a` at
+/// operation `i` the request id `i * IDS_PER_OPERATION + a`, so `client_id` can recover the
+/// operation from the id.
 const IDS_PER_OPERATION: u64 = 64;
 
-/// The maximum number of planned operations in a model. Its other requests have higher ids.
+/// The maximum length of a plan. After its faults, a simulation sends further requests as load.
+/// Their ids lie far beyond those of any plan.
 const PLANNED_MAX: u64 = 256;
 
 /// An actor with a name and a constructor. The macro `tribunal::actor!` implements this for you.
@@ -66,8 +86,8 @@ pub trait ActorSystem: 'static {
         Vec::new()
     }
 
-    /// Returns whether `core` of the `nodes` must serve clients by themselves once all faults have
-    /// ended. Most actors never resend a message, so by default nothing is promised.
+    /// Returns whether `core` connected nodes, out of `nodes`, must serve clients once all faults
+    /// have ended. Most actors never resend a message, so by default nothing is promised.
     fn must_progress(core: usize, nodes: usize) -> bool {
         let _ = (core, nodes);
         false
@@ -112,8 +132,7 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
     const NAME: &'static str = S::NAME;
     const ABOUT: &'static str = S::ABOUT;
     const SETTINGS: &'static [Setting] = &[CLIENTS];
-    /// A run may start one fresh cluster (an *instance*) after another in the same processes; see
-    /// `is_short_lived`.
+    /// Allows `is_short_lived` to take effect.
     const MAY_HAVE_INSTANCES: bool = true;
     type Message = ActorMessage<MessageOf<S>>;
     type Timer = ActorTimer;
@@ -134,18 +153,20 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         };
         let message: MessageOf<S> = RegisterMessage::from_register(message);
 
-        // In stateright, the message would stay in the network until the actor is ready for it.
         let client = client_id::<S>(request, host);
-        if !self
-            .0
-            .deliver(&new_actor(host), (client, message.clone()), host)
-        {
+        let delivery = (client, message.clone());
+        let has_reacted = self.0.deliver(&new_actor(host), delivery, host);
+        if !has_reacted {
+            // In stateright, the message would stay in the network until the actor is ready for it.
+            // Here, the client learns that the request had no effect.
             return host.refuse(request, "the actor ignores this request now");
         }
 
-        // In stateright, the network that repeats the servers' messages repeats those of clients
-        // too. So the node sends itself a copy, which a model delivers only as a duplicate. A real
-        // process would always receive the copy, so it sends none.
+        // In stateright, a network that duplicates messages also duplicates requests. Tribunal
+        // duplicates only messages between nodes, so the node sends itself a copy of the request. A
+        // search or a simulation recognises the copy by `is_repeated_request`, and delivers it only
+        // as one of the duplicates that it may inject. A real process would receive every copy, so
+        // it sends none.
         let may_repeat = Assumptions::of::<Node<Self>>().links == Links::Lossy;
         if may_repeat && !host.setup().is_process {
             host.send_now(host.id(), ActorMessage::Repeat(request, ByHash(message)));
@@ -188,12 +209,13 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         S::must_progress(core.len(), cluster.size())
     }
 
-    /// Allows any growth: an actor may keep something for each client, and each request has its own
-    /// client.
+    /// Turns off the check by which a simulation reports a node whose state keeps growing. An actor
+    /// may keep something for each client, and by default each request has a new client.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
 
+    /// Returns the advice that a counterexample shows if it has this kind of fault.
     fn fault_remedy(fault: PathFault) -> Option<&'static str> {
         Some(match fault {
             PathFault::Crash => {
@@ -214,13 +236,15 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         matches!(message, ActorMessage::Repeat(..))
     }
 
-    /// True if the actor promises no progress: it may then serve only once, as single-decree Paxos
-    /// does.
+    /// Returns whether a run should start one new cluster after another, within the same processes.
+    /// An actor that promises no progress might serve only once, as single-decree Paxos does. With
+    /// a single cluster, the rest of the run would then test nothing.
     fn is_short_lived() -> bool {
         // Ask about the easiest case: all three of three nodes are up and connected.
         !S::must_progress(3, 3)
     }
 
+    /// Returns the number of clients that take turns, if the setting `clients` applies.
     fn shared_clients(setup: &Setup) -> Option<usize> {
         let count = setup.setting(CLIENTS.name);
         (count > 0 && !setup.is_process).then_some(count.into())
@@ -229,11 +253,12 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
 
 impl<S: ActorSystem> ActorProtocol<S::Actor> for ActorNode<S> {
     fn send(to: Id, message: MessageOf<S>, host: &mut Host<'_, Self>) {
-        // An id below 256 is a server's. Any other is a client's, and its lowest byte is the node
-        // that has the request (see `client_id`).
-        let [node, higher_bytes @ ..] = usize::from(to).to_le_bytes();
-        if higher_bytes.iter().all(|byte| *byte == 0) {
-            let peer = NodeId(node.saturating_add(1));
+        // See the table of actor ids at the top.
+        let [lowest_byte, higher_bytes @ ..] = usize::from(to).to_le_bytes();
+        let is_to_server = higher_bytes.iter().all(|byte| *byte == 0);
+        if is_to_server {
+            // Servers' actor ids count from 0, and nodes from 1.
+            let peer = NodeId(lowest_byte.saturating_add(1));
             return host.send(peer, ActorMessage::Peer(ByHash(message)));
         }
 
@@ -245,7 +270,8 @@ impl<S: ActorSystem> ActorProtocol<S::Actor> for ActorNode<S> {
             // stateright's clients ignore all other messages too.
             RegisterMsg::Internal(_) | RegisterMsg::Put(..) | RegisterMsg::Get(_) => return,
         };
-        match NodeId(node) {
+        // In a client's id, the lowest byte is the number of the node that it has asked.
+        match NodeId(lowest_byte) {
             asked if asked == host.id() => host.answer(request, value),
             asked => host.send(asked, ActorMessage::Answer(request, value)),
         }
@@ -260,17 +286,24 @@ fn new_actor<S: ActorSystem>(host: &Host<'_, ActorNode<S>>) -> S::Actor {
     S::new(actor_id(host.id()), host.peers().map(actor_id).collect())
 }
 
-/// Returns the actor id of a request's client. It is above those of servers, and its lowest byte is
-/// the node that has the request. So a client that asks again keeps its id for as long as it asks
-/// the same node.
+/// Returns the actor id of a request's client. The id includes this node's number, so a client that
+/// asks again keeps its id only while it asks the same node.
 fn client_id<S: ActorSystem>(RequestId(request): RequestId, host: &Host<'_, ActorNode<S>>) -> Id {
     let operation = request / IDS_PER_OPERATION;
-    let shared = ActorNode::<S>::shared_clients(host.setup()).filter(|_| operation < PLANNED_MAX);
-    let client = shared.map_or(request as usize, |clients| operation as usize % clients);
+    let is_planned = operation < PLANNED_MAX;
+    let client = match ActorNode::<S>::shared_clients(host.setup()) {
+        Some(clients) if is_planned => operation as usize % clients,
+        // Any other request has a client of its own.
+        _ => request as usize,
+    };
     Id::from((client + 1) << u8::BITS | usize::from(host.id().0))
 }
 
-/// Exchanges the actor's first value with the letter that stands for nil.
+/// Translates a letter on its way to or from the actor, by exchanging `FIRST_VALUE` and `'\0'`.
+///
+/// Say that the register begins as `'C'`. A read of that value must reach the client as nil, which
+/// is `'\0'` here. And a client's write of 3, which would be `'C'` too, must look different to the
+/// actor, so it becomes `'\0'`.
 fn swap_first_value<S: ActorSystem>(letter: char) -> char {
     match letter {
         '\0' => S::FIRST_VALUE,

@@ -1,5 +1,9 @@
-//! Serves `Instances`, a series of fresh instances of one protocol, as a server process. The key of
-//! a request names its instance.
+//! The server process for a short-lived protocol.
+//!
+//! An election, or consensus on one value, soon has nothing more to do, and the rest of a run would
+//! test nothing. So `Instances` runs one *instance* after another: a new cluster within the same
+//! processes. The key of a client's request names its instance. This file reads that key, and
+//! leaves everything else to `Node<P>`, the server of a single cluster.
 
 use serde_json::Value as Json;
 use tribunal_machine::later_bugs::LaterBug;
@@ -13,12 +17,17 @@ use crate::machine::Node;
 use crate::object::{EncodedCall, Object};
 use crate::protocol::{Protocol, Setup};
 
+/// The `Object` of a protocol without clients; an object defines the calls that clients can make.
+/// This one has a single call, which only starts an instance. Here, every protocol borrows that
+/// call and its empty response.
+type NoClients = ();
+
 /// Returns the operation that only starts the instance of its key. With the key 0, it starts none,
 /// and only shows that a node serves.
 pub(crate) fn start_call() -> EncodedCall {
-    // `()` is the object of protocols without clients. Its only call is `StartInstance`, which
-    // `say` encodes.
-    <()>::say(&<()>::change(0))
+    // `change(0)` is an object's first sample call, and `say` encodes it.
+    let only_call = NoClients::change(0);
+    NoClients::say(&only_call)
 }
 
 impl<P: Protocol> Service for Instances<P> {
@@ -39,9 +48,9 @@ impl<P: Protocol> Service for Instances<P> {
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal> {
         match response {
             Some(returned) => Node::<P>::reply(kind, returned),
-            // A request that only starts an instance has no result, and gets the reply of the
-            // object `()`.
-            None => Ok(<()>::tell(&())),
+            // A request that only starts an instance has no result. `tell` encodes the empty
+            // response.
+            None => Ok(NoClients::tell(&())),
         }
     }
 
@@ -57,12 +66,12 @@ impl<P: Protocol> ServerMachine for Instances<P> {
         Node::<P>::restore_bug(setup, bug);
     }
 
-    fn stored_settings(role: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
-        Node::<P>::stored_settings(role, setup)
+    fn stored_settings(options: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
+        Node::<P>::stored_settings(options, setup)
     }
 
-    fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
-        Node::<P>::config(role)
+    fn config(options: &NodeConfig) -> Result<Setup, ConfigError> {
+        Node::<P>::config(options)
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {

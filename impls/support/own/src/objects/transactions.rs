@@ -1,8 +1,12 @@
-//! A key-value store with snapshot isolation.
+//! The sequential specification of a key-value store with snapshot isolation. A protocol names
+//! `Transactions` as its `Object`, and the responses to its clients are then checked against it.
+//!
+//! The types of transactions, and their JSON on the wire, are borrowed from the built-in system
+//! `two-phase`.
 
 use std::collections::BTreeMap;
 
-use tribunal_histories::Value as Word;
+use tribunal_histories::Value as HistoryValue;
 pub use tribunal_machine::object::Key;
 use tribunal_runtime::client::TXN;
 use tribunal_runtime::service::{Body, Service};
@@ -46,7 +50,7 @@ impl Versions {
             let key = operation.key();
             // A transaction sees its own writes first, and otherwise its snapshot.
             let current = writes.get(&key).or_else(|| self.value_at(key, moment));
-            let now = match (operation, current) {
+            let new_value = match (operation, current) {
                 (Operation::Read { .. }, current) => {
                     seen.push(OpResult::Value(current.cloned()));
                     continue;
@@ -74,7 +78,7 @@ impl Versions {
                 (Operation::Append { .. }, Some(Value::Number(_))) => return None,
             };
             seen.push(OpResult::Done);
-            writes.insert(key, now);
+            writes.insert(key, new_value);
         }
         Some((seen, writes))
     }
@@ -88,10 +92,11 @@ impl Versions {
     }
 }
 
-/// The number of the first change ([`Object::change`]) that works on a number instead of lists.
+/// The index of the first sample transaction ([`Object::change`]) that does arithmetic instead of
+/// appending to lists. A protocol's predefined searches can begin there.
 pub const NUMBERS: u8 = 3;
 
-/// The key that holds the number for those changes.
+/// The key on which those transactions do arithmetic.
 const NUMBER_KEY: Key = 4;
 
 fn read(key: Key) -> Operation {
@@ -111,7 +116,11 @@ impl Object for Transactions {
         Committed(seen)
     }
 
-    /// The transaction may have begun at any moment after the last write to a key that it writes.
+    /// Returns whether the transaction can commit now with the results `returned`, and commits it
+    /// if so. `None` means that the client got no response, so any results will do.
+    ///
+    /// The transaction may have read from any snapshot after the last write to a key that it
+    /// writes.
     fn allows(
         state: &mut Versions,
         Transaction(operations): &Transaction,
@@ -125,7 +134,7 @@ impl Object for Transactions {
                 let last = state.keys.get(key).and_then(|versions| versions.last());
                 last.is_none_or(|(commit, _)| *commit <= moment)
             });
-            let is_same = returned.is_none_or(|Committed(told)| *told == seen);
+            let is_same = returned.is_none_or(|Committed(responded)| *responded == seen);
             (is_first && is_same).then_some(writes)
         };
         // Try the latest snapshot first.
@@ -133,7 +142,8 @@ impl Object for Transactions {
         found.map(|writes| state.commit(writes)).is_some()
     }
 
-    /// Returns three transactions on lists, then three on a number, in turn.
+    /// Returns the sample transaction with this index, for searches. Three on lists and three on a
+    /// number take turns.
     ///
     /// The first writes two keys, and the third reads both: it may see all of the first or nothing.
     /// The first two write the same key, so one of them is aborted if they overlap. The second and
@@ -141,8 +151,8 @@ impl Object for Transactions {
     ///
     /// The fourth adds 1 to the number. The fifth subtracts 1 unless the result would be negative,
     /// and reads the number. The sixth reads the number, and overwrites it.
-    fn change(number: u64) -> Transaction {
-        let value = number as i64 + 1;
+    fn change(index: u64) -> Transaction {
+        let value = index as i64 + 1;
         let append = |key| Operation::Append { key, value };
         let write = |key| Operation::Write { key, value };
         let add = |amount, at_least| Operation::Add {
@@ -150,7 +160,7 @@ impl Object for Transactions {
             amount,
             at_least,
         };
-        Transaction(match number % 6 {
+        Transaction(match index % 6 {
             0 => vec![read(1), append(1), append(2)],
             1 => vec![read(1), read(3), append(1)],
             2 => vec![read(1), read(2), append(3)],
@@ -173,10 +183,10 @@ impl Object for Transactions {
 
     /// Encodes a call for a history, as a list of operations such as `["r", 1, null]`.
     fn say(Transaction(operations): &Transaction) -> EncodedCall {
-        let word = |(f, key, value): (&str, Key, Option<i64>)| {
-            Word::List(vec![f.into(), Word::Int(key as i64), value.into()])
+        let to_list = |(f, key, value): (&str, Key, Option<i64>)| {
+            HistoryValue::List(vec![f.into(), HistoryValue::Int(key as i64), value.into()])
         };
-        let micros = operations.iter().map(|operation| match *operation {
+        let triples = operations.iter().map(|operation| match *operation {
             Operation::Read { key } => ("r", key, None),
             Operation::Write { key, value } => ("w", key, Some(value)),
             Operation::Append { key, value } => ("append", key, Some(value)),
@@ -184,18 +194,18 @@ impl Object for Transactions {
         });
         EncodedCall {
             f: TXN.to_owned(),
-            key: Word::Null,
-            value: Word::List(micros.map(word).collect()),
+            key: HistoryValue::Null,
+            value: HistoryValue::List(triples.map(to_list).collect()),
         }
     }
 
-    /// Parses a call in the format of two-phase commit.
-    fn said(said: &EncodedCall) -> Result<Transaction, String> {
-        let body = Body::from_iter([(TXN.to_owned(), codec::to_json(&said.value))]);
-        TwoPhase::request(&said.f, &body).map_err(|refusal| refusal.text)
+    /// Decodes a call from a history or a client, with the parser of `two-phase`.
+    fn said(encoded: &EncodedCall) -> Result<Transaction, String> {
+        let body = Body::from_iter([(TXN.to_owned(), codec::to_json(&encoded.value))]);
+        TwoPhase::request(&encoded.f, &body).map_err(|refusal| refusal.text)
     }
 
-    /// Encodes a response for a client, in the format of two-phase commit.
+    /// Encodes a response for a client, as `two-phase` does.
     fn tell(returned: &Committed) -> Body {
         TwoPhase::reply(TXN, returned.clone()).unwrap_or_default()
     }

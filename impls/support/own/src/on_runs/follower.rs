@@ -1,17 +1,47 @@
-//! Tracks the state that the model would have after each step of a run, and checks the protocol's
-//! properties on that state. `mod.rs` replays the nodes' traces and reports each step here.
+//! Checks a protocol's properties on a run of real processes.
 //!
-//! As in the model, an output is released as soon as the disk allows, and a persist is durable once
-//! its node is notified.
+//! The properties were written for the model checker, and expect its view of a cluster: all nodes,
+//! their disks, and the messages in flight. A run has only each node's *trace*, the record of its
+//! inputs. So `mod.rs` replays all traces in one order, and `RunFollower` follows along. It
+//! rebuilds the model checker's view after each step, and checks the properties on it. As in the
+//! model checker, an output leaves as soon as the disk allows, and a *persist* (a write to disk) is
+//! durable once its node is notified.
 //!
-//! An *instance* is one fresh execution of the protocol within the run. A protocol that ends soon,
-//! such as an election, is executed again and again, so that the whole run tests something. A
-//! protocol without instances is followed as the single instance `WHOLE_CLUSTER`. A node that has
-//! not started an instance yet is treated as if it had just started it. The *properties of the end*
-//! must come to hold by the end of an instance.
+//! # Instances
 //!
-//! Checks may take only about half of the time of a replay. `judge` measures their time, and steps
-//! are not checked while it is used up.
+//! A protocol that ends soon, such as an election, is executed again and again within the same
+//! processes, so that the whole run tests something. Each execution is an *instance*, with a view
+//! of its own. A protocol without instances is followed as the single instance `WHOLE_CLUSTER`. A
+//! node that has not started an instance yet is treated as if it had just started it.
+//!
+//! # Order of calls
+//!
+//! A *traced call* is one start or step of a process. It can run the protocol's *handlers* in
+//! several instances, or in none. The replay reports it like this:
+//!
+//! 1. `begin_call`, and then `refresh` if the call is to be checked.
+//! 2. For each handler: `before_start` or `before_step`, and then `after_call`.
+//! 3. `on_end`, for each old instance that the process drops.
+//! 4. `end_call`.
+//!
+//! After the last traced call come `refresh`, `judge_last_states` and `into_findings`.
+//!
+//! # What is checked
+//!
+//! Invariants, and *rules* that compare a node before and after a step, are checked after each
+//! handler. But the checks may take only about half of the replay's time, and are skipped while
+//! that is used up.
+//!
+//! A *property of the end*, such as convergence, must hold once faults and requests have stopped:
+//!
+//! - An instance that has come to rest before it is dropped has reached its last state. The
+//!   property must hold in that very state.
+//! - An instance that is still live when the run ends is cut off at an arbitrary step. The property
+//!   must have held in some state of the run's final part.
+//!
+//! `RunProperties` selects among these checks. The harness asks for `OfEnd` while it waits for the
+//! cluster to settle. For the verdict, it asks for `All`, or for `OfSteps` if the faults have not
+//! ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -30,18 +60,19 @@ use crate::machine::Node;
 use crate::model::Model;
 use crate::protocol::{Disk, Protocol, Setup};
 
-/// Mirrors each live instance of a run as a cluster of the model, and collects the findings.
-pub(super) struct Follower<P: Protocol> {
+/// Keeps the model checker's view of each live instance of a run, and collects the findings.
+pub(super) struct RunFollower<P: Protocol> {
     model: Model<P>,
     setup: Setup,
+    /// Evaluates the properties, and measures the time that this takes.
     judge: ObservedJudge,
-    /// The properties to check: those of steps, those of the end, or all.
+    /// The checks to make; see `checks_steps` and `checks_end_of_run`.
     which: RunProperties,
     instances: BTreeMap<Instance, FollowedInstance<P>>,
     /// The oldest live instance. A node that crashes may restart earlier instances, but has no
     /// peers in them.
     oldest: Instance,
-    /// The nodes whose state is newer than the one that properties see.
+    /// The nodes whose copy in the view is out of date, because their last steps were not checked.
     stale: BTreeSet<(Instance, NodeId)>,
     call: CurrentCall<P>,
     findings: RunFindings,
@@ -63,17 +94,19 @@ struct CurrentCall<P> {
     before: Option<Node<P>>,
 }
 
-/// The model's view of one instance.
+/// The model checker's view of one instance.
 struct FollowedInstance<P: Protocol> {
     cluster: ObservedCluster,
     hosts: BTreeMap<NodeId, FollowedHost<P>>,
-    /// True if some node takes no further step, so that the instance has no proper end.
-    is_cut_short: bool,
-    /// The indices of the properties of the end that have held at the end of this instance.
-    ends_met: BTreeSet<usize>,
+    /// True if some node has dropped the instance. The others can then no longer be expected to
+    /// finish it.
+    is_dropped_by_a_node: bool,
+    /// The indices of the properties of the end that have been seen to hold.
+    held_at_end: BTreeSet<usize>,
 }
 
-/// The state that the model's host keeps for a node.
+/// The surroundings of a node in the view: its disk, its timers, and the outputs that wait for its
+/// disk.
 struct FollowedHost<P: Protocol> {
     has_started: bool,
     disk: P::Disk,
@@ -102,13 +135,14 @@ impl<P: Protocol> FollowedInstance<P> {
     }
 
     /// Updates the network and the node's host for an input that the node is about to handle.
-    fn take_input(&mut self, id: NodeId, input: &Input<Node<P>>) {
+    fn apply_input(&mut self, id: NodeId, input: &Input<Node<P>>) {
         match input {
             Input::Message { from, message } => {
                 (self.cluster).deliver(&ObservedMessage::new::<Node<P>>(*from, id, message));
             }
             Input::Link { peer, .. } => {
-                // A change of the link discards the messages that are still held for that peer.
+                // The connection to the peer has broken or begun. A message belongs to the
+                // connection on which it was sent, so those that still wait for the disk are lost.
                 let is_to_peer = |message: &ObservedMessage| message.to() == *peer;
                 (self.host(id).held).retain(|(_, it)| !it.as_ref().is_some_and(is_to_peer));
             }
@@ -117,8 +151,8 @@ impl<P: Protocol> FollowedInstance<P> {
                 for record in host.outstanding.drain(..*count).flatten() {
                     host.disk.save(&record);
                 }
-                for (behind, _) in &mut host.held {
-                    *behind = behind.saturating_sub(*count);
+                for (persists_ahead, _) in &mut host.held {
+                    *persists_ahead = persists_ahead.saturating_sub(*count);
                 }
             }
             Input::Timer(timer) => _ = self.host(id).timers.remove(timer),
@@ -127,7 +161,7 @@ impl<P: Protocol> FollowedInstance<P> {
     }
 
     /// Applies a handler's outputs to the node's host, and sends the messages that the disk allows.
-    fn take_outputs(&mut self, id: NodeId, outputs: &[Output<Node<P>>]) {
+    fn apply_outputs(&mut self, id: NodeId, outputs: &[Output<Node<P>>]) {
         let host = self.hosts.get_mut(&id).expect("a node of the cluster");
         for output in outputs {
             let (gate, message) = match output {
@@ -149,23 +183,26 @@ impl<P: Protocol> FollowedInstance<P> {
                     continue;
                 }
             };
-            let behind = if *gate == Gate::Durable {
+            let persists_ahead = if *gate == Gate::Durable {
                 host.outstanding.len()
             } else {
                 0
             };
-            host.held.push_back((behind, message));
+            host.held.push_back((persists_ahead, message));
         }
 
         // Outputs leave in order, so an output that waits for the disk holds up all later ones.
-        while let Some((_, left)) = host.held.pop_front_if(|(behind, _)| *behind == 0) {
+        while let Some((_, left)) = host
+            .held
+            .pop_front_if(|(persists_ahead, _)| *persists_ahead == 0)
+        {
             left.into_iter().for_each(|it| self.cluster.send(it));
         }
     }
 
-    /// Returns whether all nodes have started the instance, and none has ended it.
-    fn is_whole(&self) -> bool {
-        !self.is_cut_short && self.hosts.values().all(|it| it.has_started)
+    /// Returns whether all nodes have started the instance, and none has dropped it.
+    fn has_all_nodes(&self) -> bool {
+        !self.is_dropped_by_a_node && self.hosts.values().all(|it| it.has_started)
     }
 
     /// Returns whether no node would take another step without a message or a request.
@@ -174,7 +211,7 @@ impl<P: Protocol> FollowedInstance<P> {
         hosts.all(|it| it.timers.is_empty() && it.outstanding.is_empty())
     }
 
-    /// Makes the current state of a node visible to the properties.
+    /// Copies the current state of a node into the view.
     fn show(&mut self, model: &Model<P>, id: NodeId, node: &Node<P>) {
         let host = self.host(id);
         let shown = ObservedNode::new(model, node.clone(), host.disk.clone(), host.held.is_empty());
@@ -182,14 +219,14 @@ impl<P: Protocol> FollowedInstance<P> {
     }
 }
 
-impl<P: Protocol> Follower<P> {
+impl<P: Protocol> RunFollower<P> {
     pub(super) fn new(setup: &Setup, which: RunProperties) -> Self {
         let mut bounds = Bounds::of(setup.nodes.len() as u8);
         for (name, value) in &setup.settings {
             bounds = bounds.with_setting(Model::<P>::settings(), name, *value);
         }
 
-        Follower {
+        RunFollower {
             model: Model::new(&bounds, setup.bug),
             setup: setup.clone(),
             judge: ObservedJudge::new::<Model<P>>(&bounds, setup.bug),
@@ -210,18 +247,30 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
+    /// Returns whether invariants, rules, and instances that come to rest are checked.
+    fn checks_steps(&self) -> bool {
+        matches!(self.which, RunProperties::All | RunProperties::OfSteps)
+    }
+
+    /// Returns whether the properties of the end are checked in the run's final part.
+    fn checks_end_of_run(&self) -> bool {
+        matches!(self.which, RunProperties::All | RunProperties::OfEnd)
+    }
+
     /// Starts to follow a traced call. Returns whether the call is checked, in which case the
-    /// caller must run [`Follower::refresh`] first.
+    /// caller must run [`RunFollower::refresh`] first.
     pub(super) fn begin_call(&mut self, traced: &TracedCall<'_>) -> bool {
+        let is_at_end = traced.is_at_end && self.checks_end_of_run();
+        let has_checks = is_at_end || self.checks_steps();
+
         let call = &mut self.call;
         (call.node, call.line, call.clock) = (traced.node, traced.line, traced.clock);
-        call.is_at_end = traced.is_at_end && self.which != RunProperties::OfSteps;
-        let is_of_interest = call.is_at_end || self.which != RunProperties::OfEnd;
-        call.is_judged = is_of_interest && self.judge.has_time();
+        call.is_at_end = is_at_end;
+        call.is_judged = has_checks && self.judge.has_time();
         call.is_judged
     }
 
-    /// Drops the instances before `oldest`, the oldest that some node has not ended. Breaks if a
+    /// Forgets the instances before `oldest`, which all nodes have dropped. Breaks if a
     /// violation has been found.
     pub(super) fn end_call(&mut self, oldest: Instance) -> ControlFlow<()> {
         self.oldest = self.oldest.max(oldest);
@@ -235,7 +284,8 @@ impl<P: Protocol> Follower<P> {
         }
     }
 
-    /// Updates the states that the properties see, for nodes whose steps were not checked.
+    /// Brings the view up to date for nodes whose steps were not checked. `node_of` returns a
+    /// replayed node's current state.
     pub(super) fn refresh<'a>(
         &mut self,
         node_of: impl Fn(NodeId, Instance) -> Option<&'a Node<P>>,
@@ -256,34 +306,33 @@ impl<P: Protocol> Follower<P> {
 
     /// Checks the final state of each instance, and then requires the properties of the end.
     pub(super) fn judge_last_states(&mut self) {
-        let has_end = self.which != RunProperties::OfSteps;
         for instance in Vec::from_iter(self.instances.keys().copied()) {
             if self.is_up_to_date(instance) {
                 self.judge_invariants(instance);
             }
 
             let followed = &self.instances[&instance];
-            if !has_end || followed.is_cut_short {
+            if !self.checks_end_of_run() || followed.is_dropped_by_a_node {
                 continue;
             }
-            self.findings.has_unstarted_instance |= !followed.is_whole();
-            self.findings.checked_ends += u64::from(followed.is_whole());
+            self.findings.has_unstarted_instance |= !followed.has_all_nodes();
+            self.findings.checked_ends += u64::from(followed.has_all_nodes());
             if let Some(unmet) = self.judge_end(instance) {
                 self.report(instance, unmet, None);
             }
         }
     }
 
-    /// Checks the properties of the end if the instance has gone quiet before its nodes end it.
+    /// Checks the properties of the end if the instance has gone quiet before a node drops it.
     /// Such an instance has reached its end, even if faults continue.
     fn judge_end_if_at_rest(&mut self, instance: Instance) {
         let followed = &self.instances[&instance];
         // Messages in flight would wake the nodes, unless the links may lose them all.
         let is_at_rest = followed.is_idle() && self.judge.may_stay_silent(&followed.cluster);
-        if is_at_rest && followed.is_whole() && self.is_up_to_date(instance) {
+        if is_at_rest && followed.has_all_nodes() && self.is_up_to_date(instance) {
             self.findings.checked_ends += 1;
-            // The properties must hold in this state, even if they held in an earlier one.
-            self.followed(instance).ends_met.clear();
+            // This state is final, so it is not enough that a property held in an earlier one.
+            self.followed(instance).held_at_end.clear();
             if let Some(unmet) = self.judge_end(instance) {
                 self.report(instance, unmet, Some((self.call.node, self.call.line)));
             }
@@ -308,14 +357,14 @@ impl<P: Protocol> Follower<P> {
         self.call.is_judged && self.is_up_to_date(instance)
     }
 
-    /// Creates an instance whose nodes have all just started. Each node takes the first case of
-    /// every choice.
+    /// Creates the view of an instance whose nodes have all just started. If a start makes a random
+    /// choice, the real one is not known yet, so the node takes the first alternative.
     fn new_instance(&self) -> FollowedInstance<P> {
         let mut followed = FollowedInstance {
             cluster: ObservedCluster::default(),
             hosts: BTreeMap::new(),
-            is_cut_short: false,
-            ends_met: BTreeSet::new(),
+            is_dropped_by_a_node: false,
+            held_at_end: BTreeSet::new(),
         };
         for &id in &self.setup.nodes {
             let config = &Setup {
@@ -326,8 +375,11 @@ impl<P: Protocol> Follower<P> {
             let start = || Node::recover(Context { config, clock }, &disk, &mut outputs);
             let node = Choices::default().during(start);
 
-            followed.hosts.insert(id, FollowedHost::new(disk, false));
-            followed.take_outputs(id, outputs.as_slice());
+            let has_started = false;
+            followed
+                .hosts
+                .insert(id, FollowedHost::new(disk, has_started));
+            followed.apply_outputs(id, outputs.as_slice());
             followed.show(&self.model, id, &node);
         }
         followed
@@ -336,7 +388,7 @@ impl<P: Protocol> Follower<P> {
     /// Notes the rules that apply to the handler that is about to run.
     fn prepare_rules(&mut self, instance: Instance, before: Option<&Node<P>>) {
         self.call.rules.clear();
-        if self.is_judged(instance) && self.which != RunProperties::OfEnd {
+        if self.is_judged(instance) && self.checks_steps() {
             let since = self.judge.now();
             self.call.rules = self
                 .judge
@@ -369,7 +421,7 @@ impl<P: Protocol> Follower<P> {
     }
 
     fn judge_invariants(&mut self, instance: Instance) {
-        if self.which != RunProperties::OfEnd
+        if self.checks_steps()
             && let Some(violation) = self
                 .judge
                 .find_violation(&self.instances[&instance].cluster)
@@ -383,19 +435,19 @@ impl<P: Protocol> Follower<P> {
     fn judge_end(&mut self, instance: Instance) -> Option<Violation> {
         let is_up_to_date = self.is_up_to_date(instance);
         let followed = self.instances.get_mut(&instance)?;
-        if !is_up_to_date || !followed.is_whole() {
+        if !is_up_to_date || !followed.has_all_nodes() {
             return None;
         }
 
         let mut unmet = None;
         for place in 0..self.judge.properties.len() {
             let property = &self.judge.properties[place];
-            if !property.is_of_end() || followed.ends_met.contains(&place) {
+            if !property.is_of_end() || followed.held_at_end.contains(&place) {
                 continue;
             }
             let name = property.name;
             match self.judge.judge_end(place, &followed.cluster) {
-                Some(Ok(())) => _ = followed.ends_met.insert(place),
+                Some(Ok(())) => _ = followed.held_at_end.insert(place),
                 Some(Err(why)) => unmet = unmet.or(Some(Violation::new(name, why))),
                 None => {}
             }
@@ -419,7 +471,7 @@ impl<P: Protocol> Follower<P> {
     }
 }
 
-impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
+impl<P: Protocol> InstanceWatcher<P> for RunFollower<P> {
     fn before_start(&mut self, instance: Instance, disk: &P::Disk) {
         if instance < self.oldest {
             return;
@@ -432,7 +484,8 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
 
         let id = self.call.node;
         let followed = self.followed(instance);
-        let started = FollowedHost::new(disk.clone(), true);
+        let has_started = true;
+        let started = FollowedHost::new(disk.clone(), has_started);
         // A second start of the same instance is a restart after a crash.
         if std::mem::replace(followed.host(id), started).has_started {
             followed.cluster.has_crashed = true;
@@ -448,7 +501,7 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
         }
         self.prepare_rules(instance, Some(node));
         let id = self.call.node;
-        self.followed(instance).take_input(id, input);
+        self.followed(instance).apply_input(id, input);
     }
 
     fn after_call(&mut self, instance: Instance, node: &Node<P>, outputs: &[Output<Node<P>>]) {
@@ -456,7 +509,7 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
             return;
         }
         let id = self.call.node;
-        self.followed(instance).take_outputs(id, outputs);
+        self.followed(instance).apply_outputs(id, outputs);
         self.findings.steps += 1;
 
         self.stale.remove(&(instance, id));
@@ -473,12 +526,13 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
         self.judge_rules(instance, node);
         self.judge_invariants(instance);
         if self.call.is_at_end {
-            // Only record the properties that hold. The others may still come to hold later.
+            // Ignore the violation: a property that does not hold yet has until the end of the run.
             self.judge_end(instance);
         }
         self.judge.count_time(since);
     }
 
+    /// Handles a node that drops an instance, and takes no further step in it.
     fn on_end(&mut self, instance: Instance, node: &Node<P>) {
         let (id, Some(followed)) = (self.call.node, self.instances.get_mut(&instance)) else {
             return;
@@ -487,11 +541,11 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
             followed.show(&self.model, id, node);
         }
 
-        // This check can find a violation in the middle of a run, so it belongs to the check of
-        // steps. A pass with `OfEnd` looks only at the end of the run.
-        if self.which != RunProperties::OfEnd {
+        // An instance can come to rest at any time, even during the faults. So this counts as a
+        // check of steps, although it is about the properties of the end.
+        if self.checks_steps() {
             self.judge_end_if_at_rest(instance);
         }
-        self.followed(instance).is_cut_short = true;
+        self.followed(instance).is_dropped_by_a_node = true;
     }
 }

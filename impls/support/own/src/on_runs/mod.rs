@@ -2,12 +2,12 @@
 //!
 //! The runtime merges the traces into one order of steps, in which every message is sent before it
 //! is received. The model checker could take the steps in that order too. This module repeats each
-//! step, and reports it to the `Follower`, which keeps the state that the model checker would then
-//! have. (The name has nothing to do with a Raft follower.) A violation is thus a state that the
-//! protocol can reach, even if the real nodes were not in it at the same moment.
+//! step, and reports it to the `RunFollower`, which keeps the state that the model checker would
+//! then have. A violation is thus a state that the protocol can reach, even if the real nodes were
+//! not in it at the same moment.
 //!
-//! Every step is replayed, but not every step is checked: the `Follower` limits its checks to about
-//! half of the time of the replay.
+//! Every step is replayed, but not every step is checked: the `RunFollower` limits its checks to
+//! about half of the time of the replay.
 //!
 //! An *instance* is one of many fresh executions of a short-lived protocol within a run. A
 //! *property of the end* must hold once faults and requests have stopped, as convergence does.
@@ -28,7 +28,7 @@ use tribunal_search::ModelSystem;
 use tribunal_search::bounds::Bounds;
 use tribunal_search::observed::{ObservedJudge, ObservedProperty};
 
-use self::follower::Follower;
+use self::follower::RunFollower;
 use crate::instances::{Instance, InstanceWatcher, Instances};
 use crate::machine::Node;
 use crate::model::Model;
@@ -129,7 +129,7 @@ struct RunReplay<P: Protocol> {
     which: RunProperties,
     nodes: BTreeMap<NodeId, ReplayedNode<P>>,
     /// `None` until the first start has shown the settings.
-    follower: Option<Follower<P>>,
+    follower: Option<RunFollower<P>>,
 }
 
 struct ReplayedNode<P> {
@@ -164,7 +164,7 @@ impl<P: Protocol> RunReplay<P> {
     fn take(&mut self, call: TracedCall<'_>) -> ControlFlow<()> {
         if let (None, TracedCause::Start { config, .. }) = (&self.follower, &call.cause) {
             let setup = config.downcast_ref().expect("a setup");
-            self.follower = Some(Follower::new(setup, self.which));
+            self.follower = Some(RunFollower::new(setup, self.which));
         }
         let Some(follower) = &mut self.follower else {
             return ControlFlow::Break(());
@@ -199,7 +199,7 @@ fn start<P: Protocol>(
     has_instances: bool,
     (config, clock): (&Setup, Clock),
     disk: &dyn Any,
-    follower: &mut Follower<P>,
+    follower: &mut RunFollower<P>,
 ) -> RunMachine<P> {
     // The constant spares the compiler the code for instances where the protocol cannot have any.
     if const { P::MAY_HAVE_INSTANCES } && has_instances {
@@ -220,7 +220,7 @@ fn start<P: Protocol>(
 }
 
 impl<P: Protocol> ReplayedNode<P> {
-    fn step(&mut self, clock: Clock, input: TracedInput, follower: &mut Follower<P>) {
+    fn step(&mut self, clock: Clock, input: TracedInput, follower: &mut RunFollower<P>) {
         let config = &self.setup;
         match &mut self.machine {
             RunMachine::Whole(node) => {

@@ -1,4 +1,13 @@
-//! The limits in bytes of a replicated object, whose calls and state may have any size.
+//! The limits in bytes that keep a `Replicated` object from overloading a server.
+//!
+//! `Replicated` keeps a copy of a user's object on every node. The node that receives a call
+//! forwards it to the Raft leader, and resends it at each expiry of a retry timer, until the call
+//! is in the log. Calls and objects may have any size, so limits on their number are not enough.
+//! This file also limits the bytes in a message, in the queue of pending calls, in each round of
+//! resending, and in the log.
+//!
+//! `batch_bytes`, `queue_bytes` and `queue_length` return a server's limit, or a lower one if a
+//! setting asks for that. `weight` is an approximate size in bytes.
 
 use std::hash::{Hash, Hasher};
 
@@ -12,9 +21,11 @@ use super::COMPACT;
 use crate::limits::{batch_bytes, queue_bytes, queue_length, size_of_call};
 use crate::protocol::Setup;
 
-/// The bug of earlier releases that had no limits in bytes. A *trace* records the inputs of a node,
-/// and those of such releases are replayed with this bug. The number only distinguishes it from
-/// other bugs of earlier releases.
+/// A switch that turns all these limits off, as in earlier releases. A server can record its inputs
+/// and outputs in a *trace*, and the replay of an old trace must follow the rules of its release.
+///
+/// The type `LaterBug` stands for any such switch that was added after the public types were
+/// released. The number only tells this switch from others.
 const UNBOUNDED: LaterBug = LaterBug::new(9, "replicated-without-byte-limits");
 
 /// The fixes that earlier releases lack. `since` is the first version of the trace format whose
@@ -25,7 +36,7 @@ pub(crate) const FIXES: &[Fix] = &[Fix {
     about: "a replicated object counted its calls and entries, but not their bytes",
 }];
 
-/// The average number of bytes of calls that are resent each time the timer expires.
+/// The average number of bytes of calls that are resent each time the retry timer expires.
 const REPEATED_BYTES: u64 = 64 << 10;
 
 /// The size in bytes at which a log is compacted even if it has few entries.
@@ -41,7 +52,8 @@ pub(super) struct Load {
     pub(super) pending: u64,
     /// The bytes of the entries that were applied since the latest snapshot.
     pub(super) logged: u64,
-    /// The bytes of resent calls that exceed what the timer has allowed so far.
+    /// The bytes by which resending has exceeded its allowance so far. Later rounds resend that
+    /// much less.
     overdrawn: u64,
 }
 
@@ -72,7 +84,6 @@ pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> 
     if setup.has_bug(UNBOUNDED) {
         return entries;
     }
-    // `batch_bytes` lowers the limit if the setting `batch-limit` asks for that.
     let most = batch_bytes(MESSAGE_WEIGHT_MAX, setup);
     &entries[..count_within(entries.iter().map(size_of_call), most)]
 }
@@ -106,14 +117,19 @@ impl Load {
         count
     }
 
-    /// Returns the number of entries to keep, if the log is due for a snapshot at the index
-    /// `applied`.
+    /// Decides whether to take a snapshot at the index `applied`. If so, returns the number of
+    /// entries that should stay in the log.
+    ///
+    /// 1. A snapshot is due once the log has too many entries, or too many bytes.
+    /// 2. But a large object waits until the log is as large as its previous snapshot.
+    /// 3. The log keeps an eighth of the limits in step 1.
     pub(super) fn entries_to_keep_if_due(
         &self,
         raft: &Raft,
         applied: u64,
         setup: &Setup,
     ) -> Option<u64> {
+        // The maximum number of entries. The setting is its logarithm.
         let most = 1 << setup.setting_or_default(&COMPACT);
         let is_long = applied - raft.log().base().index >= most;
         if setup.has_bug(UNBOUNDED) {
@@ -124,12 +140,13 @@ impl Load {
             return None;
         }
 
-        // Copying a large object is worth it only if the log outweighs it (Ongaro's dissertation,
-        // §5.1.2). All parts but the last have the same size.
+        // Copying a large object is worth it only once the log is larger (Ongaro's dissertation,
+        // §5.1.2). Estimate the object's size by the previous snapshot. That is stored in parts,
+        // and all but the last have the same size.
         let parts = &raft.snapshot().parts;
-        let previous = parts.first().map_or(0, Weigh::weight) * parts.len() as u64;
+        let snapshot_bytes = parts.first().map_or(0, Weigh::weight) * parts.len() as u64;
         // An object that fits into one message is cheap to copy, so it never delays a snapshot.
-        if previous > batch_bytes(MESSAGE_WEIGHT_MAX, setup) && self.logged < previous {
+        if snapshot_bytes > batch_bytes(MESSAGE_WEIGHT_MAX, setup) && self.logged < snapshot_bytes {
             return None;
         }
 

@@ -1,14 +1,18 @@
-//! Stores a cluster's founders, by which a node distinguishes its own cluster from others.
+//! Remembers which nodes began a cluster, its *founders*, so that a wrong command line cannot
+//! change its quorums.
 //!
-//! The founders are the nodes on the first command line. They are stored because they form the
-//! first quorum: two new nodes that a later command line adds would outvote the only node that has
-//! data.
+//! Say that n1 has run alone, and has data. It is then restarted with `--peer` for two new nodes.
+//! If the command line decided who votes, those two would be a majority, and could outvote the only
+//! node with data. So a node stores the founders from its first command line, and checks later ones
+//! against them.
 //!
-//! If the members can change, a new node starts without founders. The protocol decides who is
-//! added, at which address, and tells the new node its founders ([`Roster`]). The runtime reads
-//! that from the log, and does not write it to its own file. Like etcd's transport with its cluster
-//! id, it refuses a peer that has other founders. A node that waits to join also refuses a cluster
-//! that has not added it.
+//! If the members can change, the founders also identify the cluster, like etcd's cluster id. Two
+//! nodes exchange them when they connect, and a node refuses a peer that has other founders.
+//!
+//! A new node of such a cluster starts with `--join`, and without founders. The protocol decides
+//! who is added, and at which address. It writes the addresses and the founders into its log, as a
+//! [`Roster`]. The runtime reads them from there, and does not copy them to its own file. A node
+//! that waits to join refuses a cluster that has not added it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -30,17 +34,26 @@ pub(crate) struct Claimed {
     pub can_change: bool,
 }
 
-/// The content of the file [`MEMBERS`]. A greeting between peers carries it too.
+/// The content of the file [`MEMBERS`]. If the members can change, a node also sends it to each
+/// peer that it connects to.
+///
+/// There are two lists of founders. `founders` is checked against this node's later command lines,
+/// and `origin` against its peers. They differ in these cases:
+///
+/// | the node | `founders` | `origin` |
+/// |---|---|---|
+/// | has founded the cluster | its first command line | the same |
+/// | waits to join | empty | empty |
+/// | has joined | empty | the founders from the log |
+/// | has data from release 0.5.0 | its next command line | empty |
+///
+/// Release 0.5.0 stored no founders. The next command lines of its nodes may differ from each
+/// other, so they cannot identify the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Members {
-    /// The nodes on this node's first command line; empty if the node has joined. Later command
-    /// lines are checked against them.
+    /// The founders according to this node's own first command line.
     pub founders: BTreeSet<NodeId>,
-    /// The founders of the node's cluster, which peers compare to distinguish it from other
-    /// clusters. A node that has joined learns them from the log.
-    ///
-    /// This is empty in a folder of release 0.5.0, which takes its `founders` from the next command
-    /// line. That line may differ from those of other nodes.
+    /// The identity of the cluster; empty if it is unknown.
     origin: BTreeSet<NodeId>,
     /// The addresses of added nodes, each with a rank that only release 0.6.0 reads. Only that
     /// release has stored any in the file; `with_roster` fills them in from the log.
@@ -66,37 +79,38 @@ impl Members {
         Ok(members)
     }
 
-    /// Decides the members: the stored ones, or the claimed ones for a node without any data.
+    /// Decides the members: the stored ones, or the claimed ones if none are stored. `is_empty` is
+    /// true if the node's journal has no data.
     fn settle(
         stored: Option<Members>,
         claimed: &Claimed,
         is_empty: bool,
         roster: Option<&Roster>,
     ) -> Result<Self, String> {
-        let mut first = Members {
+        let mut from_command_line = Members {
             founders: claimed.founders.clone(),
             ..Members::default()
         };
         // Only the command line of a node without data is known to name the cluster's true
         // founders.
         if is_empty {
-            first.origin = claimed.founders.clone();
+            from_command_line.origin = claimed.founders.clone();
         }
         let Some(stored) = stored else {
             if claimed.founders.is_empty() && !is_empty {
                 return Err("it has data of its own, and cannot join; use an empty folder".into());
             }
-            return Ok(first);
+            return Ok(from_command_line);
         };
 
-        // A node that has joined remains a joined node. Otherwise, a forgotten `--join` would make
-        // it found a cluster.
+        // A node that has joined keeps its empty list. Otherwise, a restart without `--join` would
+        // make it the founder of a new cluster.
         if stored.founders.is_empty() && claimed.can_change {
             return Ok(stored);
         }
         // A mistyped first command line can be corrected as long as there is no data.
         if is_empty && stored.founders != claimed.founders {
-            return Ok(first);
+            return Ok(from_command_line);
         }
         let refusal = stored.with_roster(roster).refusal(claimed);
         refusal.map_or(Ok(stored), Err)
@@ -148,8 +162,9 @@ impl Members {
     /// Returns the reason for the node `own` to refuse a peer with the members `other`, if there is
     /// one.
     pub(super) fn refusal_of_peer(&self, own: NodeId, other: &Members) -> Option<String> {
-        // A waiting node accepts only a cluster that has added it. Any other founders may be those
-        // of a new node whose `--join` was forgotten.
+        // A waiting node has no founders to compare, so it accepts only a cluster that has added
+        // it. Say that another new node was started without `--join` by mistake. That node believes
+        // that it founds a cluster with all its peers, and would otherwise draw this one in.
         if self.is_waiting() && !other.origin.is_empty() && !other.added.contains_key(&own) {
             return Some(format!(
                 "{own} waits to join, and this cluster has not added it"

@@ -1,6 +1,9 @@
-//! The host: the task that owns a node's state machine and feeds it inputs. The *gate* holds
-//! outputs until earlier persists are durable, and a *frame* is a batch of persists that is synced
-//! together.
+//! The main loop of a server: the task that owns the node's state machine, feeds it inputs, and
+//! carries out its outputs.
+//!
+//! A *persist* is a write to disk that the state machine requests. The *gate* holds messages and
+//! responses back until the persists before them are durable. A *frame* is a batch of persists that
+//! is written to the journal, and synced, together. Only one frame is in flight at a time.
 //!
 //! ```text
 //!  wait for inputs, an expired timer, or the disk
@@ -13,6 +16,10 @@
 //!
 //! This task never waits for a peer or a client: a full queue drops an output. It waits for the disk
 //! only if far too much is pending (`backlog.rs`).
+//!
+//! The loop also has hooks for the harness. It records all inputs and outputs in a *trace*, for a
+//! later check. And the harness can set a *crash point*, such as "after the third persist with a
+//! vote", at which the node ends itself. `dispatch.rs` counts the outputs towards that point.
 
 mod backlog;
 mod choice_source;
@@ -60,14 +67,15 @@ const LEADER_POLL: Duration = Duration::from_millis(1);
 
 /// A request for the node's status, which is answered once all earlier outputs have left.
 struct StatusRequest {
+    /// The end of the gate's queue when the request arrived.
     after: GateMark,
     origin: ReplyTo,
     view: View,
     led_since: Option<Instant>,
     /// True if the node is repairing its data, so that further damage could lose some.
-    repairs: bool,
+    is_repairing: bool,
     /// The number of requests that the node has executed, if the nodes share the work.
-    served: Option<u64>,
+    requests_served: Option<u64>,
 }
 
 /// The recovered data and the configuration from which a state machine starts.
@@ -87,7 +95,9 @@ pub(super) struct Recovered {
 /// Runs a state machine, and connects it to its timers, journal, peers and clients.
 pub(super) struct MachineHost {
     node: NodeId,
-    served: &'static ServiceType,
+    /// The protocol's functions for decoding and encoding, without their types.
+    service: &'static ServiceType,
+    /// The number of times that this node has started.
     incarnation: u64,
     machine: Box<dyn DynMachine>,
     gate: OutputGate<BoxValue, Outgoing>,
@@ -99,7 +109,8 @@ pub(super) struct MachineHost {
     /// The reliable links; `None` unless the state machine assumes them.
     reliable: Option<ReliableLinks>,
     choices: ChoiceSource,
-    /// The sessions that the machine knows of.
+    /// For a protocol with ordered connections (*sessions*), the number of the session with each
+    /// peer that was last reported to the state machine as up.
     sessions: BTreeMap<NodeId, u64>,
     /// The messages that the node has sent to itself. They bypass the network.
     to_self: VecDeque<BoxValue>,
@@ -107,6 +118,7 @@ pub(super) struct MachineHost {
     waiting: HashMap<RequestId, ReplyTo>,
     request_next: u64,
     status_queue: VecDeque<StatusRequest>,
+    /// Writes the trace, if the node has one.
     recorder: Recorder,
     /// Logs votes and decisions, which the harness compares across nodes.
     claims: ClaimLog,
@@ -116,10 +128,10 @@ pub(super) struct MachineHost {
     leads: Option<(u64, Instant)>,
     /// The time of the last check of leadership.
     last_poll: Instant,
-    /// The place where the node should crash.
+    /// The crash point that the harness has set, if any.
     crash: Option<CrashPoint>,
     /// True if the frame in flight contains a record of the kind that the crash point counts.
-    writes_kind: bool,
+    frame_matches_crash: bool,
     /// Set once the node has reached its crash point, and waits for its last outputs to reach the
     /// kernel.
     crashing: Option<PendingCrash>,
@@ -131,7 +143,7 @@ impl MachineHost {
     /// Recovers the machine from its journal, and starts the thread that writes to it.
     pub(super) fn start(
         options: &Options,
-        served: &'static ServiceType,
+        service: &'static ServiceType,
         recovered: Recovered,
         clock: NodeClock,
         peers: PeerLinks,
@@ -139,21 +151,22 @@ impl MachineHost {
     ) -> std::io::Result<Self> {
         let Recovered {
             journal,
-            memory,
-            role,
+            memory: durable,
+            role: node_config,
             config,
             chosen,
         } = recovered;
         let incarnation = journal.recovery.incarnation;
-        let start = (&recorder, &role, incarnation);
+        let for_trace = (&recorder, &node_config, incarnation);
         let seed = mix_seed(options.seed, options.node, incarnation);
         let mut choices = chosen.map_or(ChoiceSource::random(seed), ChoiceSource::given);
         let machine =
-            choices.answer(|choices| memory.recover(config, clock.read(), start, choices));
-        let is_reliable = (served.kind.assumptions)().links.are_reliable();
+            choices.answer(|choices| durable.recover(config, clock.read(), for_trace, choices));
+
+        let is_reliable = (service.kind.assumptions)().links.are_reliable();
         let mut host = MachineHost {
             node: options.node,
-            served,
+            service,
             incarnation,
             machine,
             gate: OutputGate::new(options.mutant),
@@ -170,12 +183,12 @@ impl MachineHost {
             request_next: 0,
             status_queue: VecDeque::new(),
             recorder,
-            claims: ClaimLog::new(served),
+            claims: ClaimLog::new(service),
             mutant: options.mutant,
             leads: None,
             last_poll: Instant::now(),
             crash: None,
-            writes_kind: false,
+            frame_matches_crash: false,
             crashing: None,
             captured: None,
         };
@@ -193,21 +206,23 @@ impl MachineHost {
         let mut batch = Vec::with_capacity(INPUTS_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         loop {
+            // Send the outputs that may leave. If the node has reached its crash point, end it
+            // here.
             if self.crashing.is_none() {
                 self.flush_outputs()?;
             }
             if let Some(crash) = self.crashing.take() {
                 self.crash_now(crash).await;
             }
-            // To crash at a certain persist, each persist needs a frame of its own.
-            let is_single = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
-            let persists_max = if is_single { 1 } else { usize::MAX };
+
+            // Hand the next frame to the disk. To crash at a certain persist, each persist needs a
+            // frame of its own.
+            let crashes_at_persist = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
+            let persists_max = if crashes_at_persist { 1 } else { usize::MAX };
             if let Some(frame) = self.gate.take_frame(persists_max) {
-                self.writes_kind = self.is_of_kind(&frame);
-                // Crash before the write if asked to. `count_output` returns true if this is the
-                // requested place; a persist is never early (`false`), and has no response to
-                // deliver first (`None`). The top of the loop performs the crash.
-                if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
+                self.frame_matches_crash = self.matches_crash(&frame);
+                let must_crash = self.count_frame(CrashAfter::PersistAsked);
+                if must_crash {
                     continue;
                 }
                 self.claims.on_write(&frame);
@@ -218,8 +233,8 @@ impl MachineHost {
                 self.backlog.clear();
             }
 
-            // A node stalls if far too much waits for its disk. It then takes no events and fires
-            // no timers. Reliable links still resend.
+            // Wait for the next input. A node stalls if far too much waits for its disk. It then
+            // takes no events and fires no timers. Reliable links still resend.
             let takes_inputs = !self.backlog.stalls_node();
             let resend = self.reliable.as_ref().and_then(ReliableLinks::deadline);
             let expiry = self.timers.next().filter(|_| takes_inputs);
@@ -238,7 +253,8 @@ impl MachineHost {
                     let count = self.gate.frame_durable();
                     // Crash, if asked to, before the state machine learns that the frame is
                     // durable.
-                    if self.writes_kind && self.count_output(CrashAfter::Persist, false, None) {
+                    let must_crash = self.count_frame(CrashAfter::Persist);
+                    if must_crash {
                         continue;
                     }
                     self.step(DynInput::Persisted(count));
@@ -246,6 +262,7 @@ impl MachineHost {
                 _ = events.recv_many(&mut batch, INPUTS_MAX), if takes_inputs => {}
                 () = &mut alarm, if deadline.is_some() => {}
             }
+
             for event in batch.drain(..) {
                 self.on_event(event)?;
             }
@@ -282,11 +299,13 @@ impl MachineHost {
         Ok(())
     }
 
+    /// Handles a packet of the reliable links, which may hold the next message, or only an
+    /// acknowledgement.
     fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         let Some(links) = &mut self.reliable else {
             return;
         };
-        let read = self.served.kind.read_message;
+        let read = self.service.kind.read_message;
         let message = links.receive(from, packet);
         match message.and_then(|bytes| bytes.map(read).transpose()) {
             Ok(Some(message)) => self.step(DynInput::Message { from, message }),
@@ -307,12 +326,13 @@ impl MachineHost {
                 origin,
                 view: self.machine.view(),
                 led_since: self.leads.map(|(_, since)| since),
-                repairs: self.machine.repairs(),
-                served: self.machine.served(),
+                is_repairing: self.machine.repairs(),
+                requests_served: self.machine.served(),
             }),
             ClientCall::CrashAt(point) => {
-                // The kinds in a frame that is already in flight are unknown.
-                self.writes_kind = point.as_ref().is_some_and(|point| point.kind.is_none());
+                // A frame may already be in flight, and its records are no longer at hand. So it
+                // counts only if the crash point accepts records of any kind.
+                self.frame_matches_crash = point.as_ref().is_some_and(|point| point.kind.is_none());
                 self.crash = point;
                 origin.reply(Ok(Body::new()));
             }
@@ -324,7 +344,7 @@ impl MachineHost {
             let why = "too much is waiting for the disk";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
-        if self.peers.holds_clients() {
+        if self.peers.must_refuse_clients() {
             let why = "this node began with an empty folder, and has not heard from a peer yet";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
@@ -348,7 +368,7 @@ impl MachineHost {
         if leads && is_new {
             self.peers.complete_addition(node, &mut body)?;
         }
-        (self.served.request)("reconfigure", &body)
+        (self.service.request)("reconfigure", &body)
     }
 
     fn step(&mut self, input: DynInput) {
@@ -359,17 +379,17 @@ impl MachineHost {
         self.take_outputs();
         // After a timer or a link event, check at once, so that the log can name the cause of a
         // step-down.
-        if let Some(named) = self.served.epoch
+        if let Some(describe_epoch) = self.service.epoch
             && (is_silence || self.last_poll.elapsed() >= LEADER_POLL)
         {
             self.last_poll = Instant::now();
-            self.log_leadership(named, is_silence);
+            self.log_leadership(describe_epoch, is_silence);
         }
     }
 
     /// Logs when the machine begins to lead, and when it steps down. If a timer or a broken link is
     /// the cause, it could not reach a quorum.
-    fn log_leadership(&mut self, named: fn(u64) -> String, is_silence: bool) {
+    fn log_leadership(&mut self, describe_epoch: fn(u64) -> String, is_silence: bool) {
         let View {
             epoch,
             leads,
@@ -383,8 +403,12 @@ impl MachineHost {
         self.leads = leads.then(|| (epoch, Instant::now()));
         let is_removed = members.is_some_and(|members| !members.voters.contains(&self.node));
         match led {
-            _ if leads => tracing::info!(target: "claim", "became leader of {}", named(epoch)),
-            Some(led) if led < epoch => tracing::info!("stepped down: {} began", named(epoch)),
+            _ if leads => {
+                tracing::info!(target: "claim", "became leader of {}", describe_epoch(epoch))
+            }
+            Some(led) if led < epoch => {
+                tracing::info!("stepped down: {} began", describe_epoch(epoch))
+            }
             _ if is_removed => tracing::info!("stepped down: it was removed from the cluster"),
             _ if is_silence => tracing::info!("stepped down: cannot reach a quorum"),
             _ => tracing::info!("stepped down"),
@@ -421,8 +445,9 @@ impl MachineHost {
 /// Returns an id that no other request has, at any node or after any restart. Protocols send ids to
 /// other nodes, and a late reply must not match a new request.
 ///
-/// The number has 36 bits. After days of full load, it overflows into the ids of the next
-/// incarnation. By the time those are reused, their first uses are days old.
+/// From the top, the id has the incarnation, 36 bits for the number, and 8 for the node. After days
+/// of full load, the number overflows into the ids of the next incarnation. By the time those are
+/// reused, their first uses are days old.
 fn request_id(node: NodeId, incarnation: u64, number: u64) -> RequestId {
     let of_node = (incarnation << 36) + number;
     RequestId(of_node << u8::BITS | u64::from(node.0))

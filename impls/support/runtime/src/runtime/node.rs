@@ -1,7 +1,15 @@
-//! Starts a server node: opens its ports and its data folder, and connects the state machine to
-//! peers and clients.
+//! Starts a server node, for `tribunal node`: opens its ports and its data folder, and connects the
+//! state machine to peers and clients.
 //!
-//! A *scripted* node runs on inputs from a harness instead, which also sets its clock.
+//! The configuration passes through three forms:
+//!
+//! 1. `Options` is the whole command line, with addresses, folders and timers.
+//! 2. `NodeConfig` is the part that the state machine depends on: the node's name, its peers, its
+//!    settings and its seeded bug.
+//! 3. `DynConfig` is the protocol's own `Config`, built from that, with its type erased.
+//!
+//! A *scripted* node repeats a path of the model checker. It takes each input from a harness, which
+//! also sets its clock.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -37,8 +45,9 @@ const EVENTS_MAX: usize = 1024;
 pub(crate) enum Setup {
     /// The caller has built the configuration, and is responsible for the members in it.
     Fixed(DynConfig),
-    /// The configuration depends on the cluster's *founders*: the nodes on the first command line,
-    /// which the node stores in its data folder.
+    /// The configuration depends on the cluster's *founders*: the nodes on the first command line.
+    /// The node stores them in its data folder, so that a later command line cannot change the
+    /// quorums.
     Founded(Founding),
 }
 
@@ -53,17 +62,17 @@ pub(crate) struct Founding {
     pub configure: Box<Configure>,
 }
 
-/// Makes the role and the configuration of a node with these founders.
+/// Builds both forms of the configuration for a node with these founders.
 type Configure = dyn FnOnce(&BTreeSet<NodeId>) -> Result<(NodeConfig, DynConfig), String> + Send;
 
 impl Setup {
-    /// Returns the node's role, its configuration, and the facts about the cluster that the links
-    /// need.
+    /// Returns both forms of the configuration, and the facts about the cluster that the links
+    /// need. `durable` is the state that was recovered from the journal.
     fn resolve(
         self,
         options: &Options,
         journal: &DynJournal,
-        memory: &dyn DynDurable,
+        durable: &dyn DynDurable,
     ) -> Result<(NodeConfig, DynConfig, LinkSettings), NodeError> {
         let founding = match self {
             Setup::Fixed(config) => {
@@ -73,10 +82,11 @@ impl Setup {
             Setup::Founded(founding) => founding,
         };
 
-        let (node, roster) = (options.node, memory.roster());
+        // The *roster* is the protocol's record, in its log, of the nodes that were added later.
+        let (node, roster) = (options.node, durable.roster());
         let members = Members::open(journal, &founding.claimed, roster.as_ref())?;
         let configured = (founding.configure)(&members.founders);
-        let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
+        let (node_config, config) = configured.map_err(|why| NodeError::Options { node, why })?;
 
         // Store the settings, or fail if the folder's data was written with other ones.
         founding.settings.settle(journal, node)?;
@@ -87,7 +97,7 @@ impl Setup {
             .can_change
             .then(|| KnownMembers::new(members, roster));
         Ok((
-            role,
+            node_config,
             config,
             LinkSettings::new(options, known, Some(folders)),
         ))
@@ -100,39 +110,45 @@ pub(super) struct ServerNode {
     host: MachineHost,
     inbox: mpsc::Receiver<HostEvent>,
     recorder: Recorder,
-    /// A copy of the data on the node's disk. Only a *scripted* node has it: a node that takes each
-    /// input from a harness, to follow a path of the model checker.
+    /// A copy of the data on the node's disk. Only a scripted node has it, to report its hash after
+    /// each step.
     disk: Option<Box<dyn DynDurable>>,
     /// The task that serves clients. It ends when the node is dropped.
     _clients: JoinSet<()>,
 }
 
 impl ServerNode {
-    /// Listens, then recovers, so that a busy address leaves the data unchanged.
+    /// Starts a node. `script` has the first input of a scripted node.
     pub(super) async fn start(
         options: Options,
-        served: &'static ServiceType,
+        service: &'static ServiceType,
         setup: Setup,
         script: Option<&ScriptedOrder>,
     ) -> Result<ServerNode, NodeError> {
         check_options(&options)?;
-        let (node, machine) = (options.node, served.kind);
+        let (node, machine) = (options.node, service.kind);
+
+        // Listen before the recovery, so that a busy address leaves the data unchanged.
         let peer_listener = listen("peers", options.peer_listen).await?;
         let client_listener = listen("clients", options.client_listen).await?;
+
+        // Recover the durable state, and derive the configuration.
         let identity = Identity::with_kind(machine, &options.cluster, node);
         let settings = JournalSettings {
             checkpoint_bytes: options.checkpoint_bytes,
             mutant: options.mutant,
         };
-        let disk = Arc::new(FileSystem);
-        let opened = DynJournal::open(disk, &options.data, &identity, settings, machine);
-        let (journal, memory) = opened.map_err(NodeError::Recover)?;
-        let (role, config, links) = setup.resolve(&options, &journal, &*memory)?;
+        let file_system = Arc::new(FileSystem);
+        let opened = DynJournal::open(file_system, &options.data, &identity, settings, machine);
+        let (journal, durable) = opened.map_err(NodeError::Recover)?;
+        let (node_config, config, links) = setup.resolve(&options, &journal, &*durable)?;
         let ready = ReadyNode {
             peers: peer_listener.local_addr()?,
             clients: client_listener.local_addr()?,
             recovery: journal.recovery.clone(),
         };
+
+        // The recorder writes the node's inputs and outputs to a trace, if one is wanted.
         let recorder = match &options.trace {
             Some(path) => Recorder::open(path)?,
             None => Recorder::default(),
@@ -140,31 +156,38 @@ impl ServerNode {
         let clock = NodeClock {
             uses: machine.clock,
             options: options.clock,
+            // A scripted node's clock stands still at the time that the script gives.
             frozen: script.map(|script| Clock(script.input.turn.clock)),
         };
         // A scripted node keeps its own copy of the durable state, made by encoding and decoding
         // it.
         let mut disk = script.map(|_| (machine.new_memory)());
         if let Some(copy) = &mut disk {
-            let bytes = memory.durable().write(Vec::new());
+            let bytes = durable.durable().write(Vec::new());
             let read = bytes.and_then(|bytes| copy.read_durable(&bytes));
             read.map_err(std::io::Error::other)?;
         }
+
+        // Start the links to the peers, and then the state machine.
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
         let own = PeerIdentity::new(machine, &options.cluster, node, ready.recovery.incarnation);
         let peers = PeerLinks::start(machine, own, links, peer_listener, events.clone());
         let recovered = Recovered {
             journal,
-            memory,
-            role,
+            memory: durable,
+            role: node_config,
             config,
-            // The results that the script gives to the state machine's free choices at the start.
+            // If the state machine makes random choices as it starts, a script dictates their
+            // results.
             chosen: script.map(|script| script.chosen.clone()),
         };
-        let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;
+        let host =
+            MachineHost::start(&options, service, recovered, clock, peers, recorder.clone())?;
+
+        // Serve clients.
         let server = ClientServer {
             node,
-            served,
+            served: service,
             events,
             crashable: options.crashable,
         };

@@ -1,9 +1,17 @@
-//! Links to the other nodes.
+//! A server's TCP links to the other nodes.
 //!
-//! Each direction of a link has its own connection, which the sender opens. Messages wait in a
-//! queue of limited size, and are lost beyond it or if the connection breaks. This is all that
-//! [`Channel::Unordered`] promises; `sessions.rs` builds [`Channel::Fifo`] on it, and `reliable.rs`
-//! reliable links.
+//! Each direction of a link has its own connection, which the sender opens:
+//!
+//! 1. The sender `dial`s, and sends a *greeting*. That has a *hello*, with its name, cluster and
+//!    number of starts. It may also have its cluster's members, and the id of its data folder.
+//! 2. The receiver checks the greeting (`admit`), and replies with a *welcome* or a refusal.
+//! 3. The sender writes messages until the connection breaks, and then dials again.
+//!
+//! Messages wait in a queue of limited size, an `Outbox`, and are lost beyond it or if the
+//! connection breaks. This is all that [`Channel::Unordered`] promises. Two modules build more on
+//! it. `reliable.rs` resends lost messages. `sessions.rs` provides [`Channel::Fifo`]: it pairs the
+//! two connections into a *session*, which delivers in order, and whose start and end the state
+//! machine learns of.
 //!
 //! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
 //! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
@@ -62,7 +70,9 @@ const SILENCE_MIN: Duration = Duration::from_secs(2);
 const LOST_FOLDER: &str = "it has lost its data folder";
 
 pub(super) struct LinkSettings {
+    /// The peers on the command line.
     addresses: BTreeMap<NodeId, SocketAddr>,
+    /// The cluster's members; `None` if they never change.
     members: Option<KnownMembers>,
     folders: Option<KnownFolders>,
     silence_max: Duration,
@@ -89,7 +99,9 @@ pub(super) struct PeerHub {
     pub(super) identity: PeerIdentity,
     pub(super) events: mpsc::Sender<HostEvent>,
     machine: &'static MachineType,
+    /// The kind of links that the protocol assumes.
     links: Links,
+    /// The peers' addresses and queues. If the members can change, it grows while the node runs.
     directory: Directory,
     silence_max: Duration,
     /// The highest incarnation of each peer: the number of times that the peer has started.
@@ -197,14 +209,17 @@ impl PeerLinks {
         }
     }
 
-    /// Checks that there could be a link to a node that is to be added. Also adds the node's
-    /// address, if the log needs one, and the cluster's founders to the request's `body`.
+    /// Prepares an operator's request to add a node, before the state machine gets it. Checks that
+    /// there could be a link to that node. Also fills in what only the runtime knows, and the
+    /// protocol's log must pass on to the other nodes: the node's address, if the log needs one,
+    /// and the cluster's first members, by which nodes recognise their cluster.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         self.hub.directory.complete_addition(node, body)
     }
 
-    /// Starts links to the nodes that the state machine has added.
-    pub(super) fn follow(&self, roster: Option<&Roster>) {
+    /// Starts links to the nodes that the state machine has added. `roster` has their addresses,
+    /// from its log.
+    pub(super) fn link_added_nodes(&self, roster: Option<&Roster>) {
         if self.hub.directory.follow(roster) {
             self.hub.link_new_peers();
         }
@@ -214,11 +229,13 @@ impl PeerLinks {
         self.hub.directory.members().is_some()
     }
 
-    /// Returns whether the node must refuse clients, because it began with an empty folder and none
-    /// of its peers has greeted it since.
-    pub(super) fn holds_clients(&self) -> bool {
+    /// Returns whether the node must refuse clients for now. A node that began with an empty folder
+    /// may have lost its data, and would answer from an empty store. Only a peer can tell, so the
+    /// node waits for the greeting of one.
+    pub(super) fn must_refuse_clients(&self) -> bool {
         let folders = self.hub.folders.as_ref();
-        // The given peers are those on the command line. Without any, no greeting may ever arrive.
+        // A node without any peers on its command line does not wait, because no greeting may ever
+        // arrive.
         folders.is_some_and(|it| it.lock().holds_clients()) && self.hub.directory.has_given_peers()
     }
 
@@ -229,9 +246,11 @@ impl PeerLinks {
         }
     }
 
-    /// Sends a frame. With sessions, a message from outside any session is lost.
+    /// Queues an encoded message. If the protocol uses sessions, `session` is the one in which the
+    /// state machine has sent it, and a message from outside any session is lost.
     pub(super) fn send(&self, to: NodeId, session: Option<u64>, frame: Vec<u8>) {
         match self.hub.directory.queues(to) {
+            // Only a protocol with sessions has `offers`.
             Some(peer) if peer.offers.is_some() && session.is_none() => {}
             Some(peer) => peer.outbox.push(session, frame),
             None if self.strangers.lock().insert(to) => {
@@ -244,6 +263,8 @@ impl PeerLinks {
 
 /// Keeps an outgoing connection to a peer, and reconnects whenever it breaks.
 async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
+    // If the members can change, the directory signals when the addresses change, or when a peer
+    // has shown that it is up.
     let mut news = hub.directory.news();
     let (mut failures, mut refusal) = (0, None);
     let mut has_logged_silence = false;
@@ -316,6 +337,7 @@ async fn dial_one_of(
     }
 }
 
+/// Waits until the peer's addresses differ from `known`.
 async fn await_other_addresses(hub: &PeerHub, peer: NodeId, known: &[SocketAddr]) {
     let mut news = hub.directory.news();
     while hub.directory.addresses().remove(&peer).unwrap_or_default() == known {
@@ -331,6 +353,7 @@ pub(super) struct OutLink {
 }
 
 impl OutLink {
+    /// Sends the queued messages until the connection fails, and returns the error.
     pub(super) async fn send_all(&mut self, outbox: &Outbox) -> io::Error {
         tokio::select! {
             error = outbox.write_to(&mut self.writer) => error,
@@ -479,6 +502,7 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
             hub.log_refusal(from, LOST_FOLDER);
             return incoming.reply(&HelloReply::FolderLost).await;
         }
+        // The peer knows this node with another folder, so it is this node that has lost its data.
         Err(Mismatch::HasLostFolder) => {
             hub.report_lost_folder(from).await;
             return Ok(());

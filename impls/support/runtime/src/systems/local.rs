@@ -1,4 +1,6 @@
-//! The adapter for a built-in system. Every node is a process, `tribunal node SYSTEM …`.
+//! A built-in system, as `tribunal run` sees it. `LocalSystem` implements the harness's trait
+//! `System`, as a manifest does for a third-party system. It starts each node as a process,
+//! `tribunal node SYSTEM …`, and asks for a node's status through its client port.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,17 +25,19 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Tuning {
     /// The seed for the jitter of timers.
     pub seed: Option<u64>,
-    /// `--heartbeat-ms`.
+    /// `--heartbeat-ms`: the interval between heartbeats.
     pub heartbeat_ms: Option<u64>,
-    /// `--election-ms`.
+    /// `--election-ms`: the shortest election timeout.
     pub election_ms: Option<u64>,
     /// `--disk-delay-ms`: a slower disk.
     pub disk_delay_ms: Option<u64>,
     /// `--disk-jitter-ms`: a disk that is sometimes slower.
     pub disk_jitter_ms: Option<u64>,
-    /// `--checkpoint-bytes`.
+    /// `--checkpoint-bytes`: the length at which a node's journal file is replaced with a
+    /// checkpoint.
     pub checkpoint_bytes: Option<u64>,
-    /// `--compact-after`.
+    /// `--compact-after`: the number of committed entries after which the protocol compacts its
+    /// log.
     pub compact_after: Option<u64>,
     /// `--set`, once for each setting.
     pub settings: ChosenSettings,
@@ -137,7 +141,8 @@ impl System for LocalSystem {
             flag("--set", format!("{name}={value}"));
         }
         arguments.extend(["--crashable", "--exit-with-parent"].map(str::to_owned));
-        // With `--instances`, the nodes run one fresh instance of the protocol after another.
+        // A protocol that ends soon, such as an election, is started again and again with
+        // `--instances`.
         arguments.extend(self.system.has_instances.then(|| "--instances".to_owned()));
         CommandLine {
             program: self.program.clone(),
@@ -180,8 +185,10 @@ impl System for LocalSystem {
         with_timeout(ask_repaired(plan))
     }
 
+    /// Returns the pattern of the files that the fault `damage` may corrupt. A node refuses to
+    /// start with a damaged journal. So a protocol that can repair data from other nodes keeps it
+    /// apart, in the files `bulk-*`.
     fn damageable(&self) -> Vec<String> {
-        // Only the bulk files next to the journal tolerate damage. A damaged journal is refused.
         let bulk = self.system.has_bulk.then(|| format!("{BULK}-*"));
         bulk.into_iter().collect()
     }
@@ -198,15 +205,17 @@ impl System for LocalSystem {
         (self.system.client)(to, all, options)
     }
 
-    /// Returns the failure detector's bound, plus a margin for delayed heartbeats, which that bound
-    /// leaves out. Nodes send one heartbeat per interval, and the margin is two intervals for each
-    /// node.
+    /// For a system that is a failure detector, returns the time within which the other nodes must
+    /// suspect a failed node. A run checks that they do.
+    ///
+    /// The system's own figure covers only its timeout, and assumes that heartbeats take no time.
+    /// This adds a margin for them, of two heartbeat intervals for each node of the cluster.
     fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
-        let silent = self.system.detects(nodes, &self.tuning.settings)?;
-        let beats = 2 * u32::from(nodes);
+        let timeout_only = self.system.detects(nodes, &self.tuning.settings)?;
+        let intervals = 2 * u32::from(nodes);
         Some(DetectionBound {
-            within: silent.within + beats * self.tuning.spans().heartbeat,
-            ..silent
+            within: timeout_only.within + intervals * self.tuning.spans().heartbeat,
+            ..timeout_only
         })
     }
 }

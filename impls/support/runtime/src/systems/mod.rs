@@ -1,6 +1,13 @@
-//! The built-in systems: Tribunal's own machines as servers, and their adapter for runs.
+//! Turns a state machine into a server that the command line can start.
 //!
-//! A run uses [`LocalSystem`] through the adapter's traits, exactly like a third-party system.
+//! A protocol implements [`ServerMachine`], mainly to build its configuration from a `NodeConfig`:
+//! the node's name, peers, settings and seeded bug. [`BuiltIn::new`] erases the protocol's types,
+//! so that all servers fit into one list. `tribunal node` then calls [`BuiltIn::serve`]. A run
+//! starts such nodes through [`LocalSystem`], and treats them exactly like a third-party system.
+//!
+//! A node can record its inputs and outputs in a *trace*, which is later replayed through the state
+//! machine. A *fix* is a change in a protocol's behaviour since some release. To replay a trace of
+//! that release, the old behaviour, a `LaterBug`, is turned on again.
 
 mod administration;
 pub mod examples;
@@ -47,8 +54,10 @@ pub struct BuiltIn {
     pub crash_kinds: fn() -> CrashKinds,
     /// The system's settings.
     pub settings: &'static [Setting],
-    /// Model settings whose default differs from the server's, with the server's value. They let a
-    /// run ask the model which nodes the server can do without.
+    /// The settings that make the system's model, for `check` and `simulate`, behave like this
+    /// server. A run asks that model whether the cluster must stay available without certain nodes,
+    /// so that runs and simulations test the same claim. Only the settings whose defaults differ
+    /// are listed.
     pub as_model: &'static [(&'static str, u8)],
     /// True if the nodes keep [`Bulk`](crate::Bulk) data, which may be damaged.
     pub has_bulk: bool,
@@ -62,6 +71,7 @@ pub struct BuiltIn {
     machine: &'static ServiceType,
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
     fixes: &'static [Fix],
+    /// Changes a configuration so that it lacks one of the fixes.
     restore_bug: fn(&mut DynConfig, LaterBug),
 }
 
@@ -85,14 +95,13 @@ impl BuiltIn {
             has_instances: false,
             client: M::client,
             machine: untyped::service_type::<M>(),
-            configure: |role| {
-                let config = M::config(role)?;
+            configure: |node_config| {
+                let config = M::config(node_config)?;
                 Ok(MachineSetup {
-                    silence: M::silence(&config),
+                    suspicion: M::silence(&config),
                     observers: M::observers(&config),
-                    stored_settings: M::stored_settings(role, &config),
-                    guard: M::folder_guard(&config),
-                    // A state machine is *misled* if a seeded bug makes it rely on the time of day.
+                    stored_settings: M::stored_settings(node_config, &config),
+                    folder_guard: M::folder_guard(&config),
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
@@ -116,22 +125,23 @@ impl BuiltIn {
         &self,
         nodes: u8,
         settings: &ChosenSettings,
-        spans: TimerConfig,
+        timers: TimerConfig,
     ) -> Result<(), ConfigError> {
         self.check_names(settings)?;
         self.check_size(nodes.into())?;
-        match (self.configure)(&first_node(nodes, settings))?.silence {
-            Some(silence) => silence.check(spans),
+        match (self.configure)(&first_node(nodes, settings))?.suspicion {
+            Some(suspicion) => suspicion.check(timers),
             None => Ok(()),
         }
     }
 
-    /// The time until a silent node is suspected, without heartbeat delays; `None` for never.
+    /// For a failure detector, returns the time until a silent node is suspected. That is only the
+    /// detector's timeout, without the time that heartbeats take. `None` for any other system.
     pub fn detects(&self, nodes: u8, settings: &ChosenSettings) -> Option<DetectionBound> {
         let configured = (self.configure)(&first_node(nodes, settings)).ok()?;
-        configured.silence.map(|silence| DetectionBound {
-            within: silence.longest,
-            pairwise: silence.pairwise,
+        configured.suspicion.map(|suspicion| DetectionBound {
+            within: suspicion.longest,
+            pairwise: suspicion.pairwise,
         })
     }
 
@@ -156,7 +166,8 @@ impl BuiltIn {
     /// [`runtime::serve`](crate::runtime::serve).
     #[cfg(unix)]
     pub fn serve(&self, options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
-        self.serve_as(options, false, exit_with_parent)
+        let joins = false;
+        self.serve_as(options, joins, exit_with_parent)
     }
 
     /// Runs a node like [`BuiltIn::serve`], but the node is not a member until a leader adds it.
@@ -173,7 +184,8 @@ impl BuiltIn {
             let why = "a node that joins needs a --peer for each member of the cluster";
             return Err(ConfigError::Setting(why.to_owned()));
         }
-        self.serve_as(options, true, exit_with_parent)
+        let joins = true;
+        self.serve_as(options, joins, exit_with_parent)
     }
 
     #[cfg(unix)]
@@ -192,11 +204,11 @@ impl BuiltIn {
         }
         self.check_names(&options.settings)?;
         self.check_size(options.peers.len() + 1)?;
-        let role = options.node_config();
-        let configured = (self.configure)(&role)?;
+        let node_config = options.node_config();
+        let configured = (self.configure)(&node_config)?;
         options.clock.can_be_set |= configured.has_wall_clock;
-        if let Some(silence) = configured.silence {
-            silence.check(options.spans)?;
+        if let Some(suspicion) = configured.suspicion {
+            suspicion.check(options.spans)?;
         }
 
         // The *founders* are the nodes that began the cluster. `claimed` lists them according to
@@ -204,11 +216,11 @@ impl BuiltIn {
         // and observers are never founders.
         let founds = |node: &NodeId| !joins && !configured.observers.contains(node);
         let claimed = Claimed {
-            node: role.node,
-            founders: all_nodes(&role).filter(founds).collect(),
+            node: node_config.node,
+            founders: all_nodes(&node_config).filter(founds).collect(),
             can_change: self.capabilities.contains(&Capability::Membership),
         };
-        let setup = self.founded_setup(role, claimed, configured);
+        let setup = self.founded_setup(node_config, claimed, configured);
         Ok(runtime::run_node(
             options,
             self.machine,
@@ -220,33 +232,38 @@ impl BuiltIn {
     /// Builds a setup that configures the state machine once the stored founders are known. If the
     /// members can change, the peers on the command line need not be the founders.
     #[cfg(unix)]
-    fn founded_setup(&self, mut role: NodeConfig, claimed: Claimed, setup: MachineSetup) -> Setup {
+    fn founded_setup(
+        &self,
+        mut node_config: NodeConfig,
+        claimed: Claimed,
+        setup: MachineSetup,
+    ) -> Setup {
         let (configure, can_change) = (self.configure, claimed.can_change);
         let configure = Box::new(move |founders: &BTreeSet<NodeId>| {
             if can_change {
-                role = role.with_founders(founders);
+                node_config = node_config.with_founders(founders);
             }
-            let configured = configure(&role).map_err(|error| error.to_string())?;
-            Ok((role, configured.config))
+            let configured = configure(&node_config).map_err(|error| error.to_string())?;
+            Ok((node_config, configured.config))
         });
         Setup::Founded(Founding {
             claimed,
             settings: setup.stored_settings.into_iter().collect(),
-            guard: setup.guard,
+            guard: setup.folder_guard,
             configure,
         })
     }
 
-    /// Adds fixes that traces of earlier releases lack. A *fix* has changed the protocol since a
-    /// release. Its bug is restored to replay a trace of that release.
+    /// Adds to the list of the protocol's fixes, such as those of another protocol that it embeds.
     #[doc(hidden)]
     pub fn with_fixes(mut self, more: &[Fix]) -> BuiltIn {
         self.fixes = [self.fixes, more].concat().leak();
         self
     }
 
-    /// Runs a node whose every input comes from a harness on standard input, as a
-    /// [`ScriptedInput`], and returns the exit code. `config` must have the machine's own type.
+    /// Runs a node that follows a path of the model checker, and returns the exit code. Every input
+    /// comes from a harness on standard input, as a [`ScriptedInput`]. `config` must have the
+    /// machine's own type.
     ///
     /// [`ScriptedInput`]: crate::runtime::ScriptedInput
     #[cfg(unix)]
@@ -262,19 +279,21 @@ type MakeClient = fn(&NodePlan, &[NodePlan], &ClientOptions) -> Box<dyn Client>;
 struct MachineSetup {
     config: DynConfig,
     /// The time until a silent node is suspected; `None` if nodes never suspect each other.
-    silence: Option<SuspicionTimeout>,
+    suspicion: Option<SuspicionTimeout>,
     #[cfg_attr(windows, allow(dead_code))]
     observers: BTreeSet<NodeId>,
     #[cfg_attr(windows, allow(dead_code))]
     stored_settings: Vec<(&'static str, String)>,
+    /// The precautions for a node that starts with an empty folder, and so may have lost its data.
     #[cfg_attr(windows, allow(dead_code))]
-    guard: FolderGuard,
+    folder_guard: FolderGuard,
     /// True if the node's clock can be set, which only a seeded bug asks for.
     #[cfg_attr(windows, allow(dead_code))]
     has_wall_clock: bool,
 }
 
-/// The time until a silent node is suspected, without heartbeat delays.
+/// The timeout after which a failure detector suspects a silent node. It leaves out the time that
+/// heartbeats take.
 #[derive(Clone, Copy, Debug)]
 pub struct SuspicionTimeout {
     /// A shorter silence is never suspicious.
@@ -288,20 +307,21 @@ pub struct SuspicionTimeout {
 impl SuspicionTimeout {
     /// Refuses a heartbeat interval that is not shorter than the timeout, because all nodes would
     /// be suspected.
-    fn check(&self, spans: TimerConfig) -> Result<(), ConfigError> {
-        if self.shortest > spans.heartbeat {
+    fn check(&self, timers: TimerConfig) -> Result<(), ConfigError> {
+        if self.shortest > timers.heartbeat {
             return Ok(());
         }
         Err(ConfigError::Setting(format!(
             "expected a timeout longer than the heartbeat interval, {} ms, not {} ms; \
              make the timeout longer, or the interval shorter",
-            spans.heartbeat.as_millis(),
+            timers.heartbeat.as_millis(),
             self.shortest.as_millis()
         )))
     }
 }
 
-/// Returns the role of n1 in a cluster of this size, for checking settings without a real node.
+/// Returns the `NodeConfig` of n1 in a cluster of this size, for checking settings without a real
+/// node.
 fn first_node(nodes: u8, settings: &ChosenSettings) -> NodeConfig {
     NodeConfig {
         node: NodeId(1),
@@ -318,30 +338,33 @@ pub trait ServerMachine: Service {
     const CAPABILITIES: &'static [Capability] = &[];
     /// The system's settings.
     const SETTINGS: &'static [Setting] = &[];
-    /// Model settings whose default differs from the server's, with the server's value.
+    /// The settings that make the system's model behave like this server; see `BuiltIn::as_model`.
     const AS_MODEL: &'static [(&'static str, u8)] = &[];
 
     /// The default workload.
     const WORKLOAD: &'static str = "register";
 
-    /// The fixes that traces of earlier releases lack.
+    /// The protocol's fixes since earlier releases.
     #[doc(hidden)]
     const FIXES: &'static [Fix] = &[];
 
-    /// Adds the bug of one of these fixes to a configuration.
+    /// Changes a configuration so that it has the behaviour from before one of these fixes.
     #[doc(hidden)]
     fn restore_bug(config: &mut Self::Config, bug: LaterBug) {
         let _ = (config, bug);
     }
 
-    /// Builds the configuration for a role. Returns an error for an unknown seeded bug.
-    fn config(role: &NodeConfig) -> Result<Self::Config, ConfigError>;
+    /// Builds the state machine's configuration. Returns an error for an unknown seeded bug.
+    fn config(node_config: &NodeConfig) -> Result<Self::Config, ConfigError>;
 
     /// Returns the settings that stored data depends on, with their values. A node refuses to start
     /// with other values.
     #[doc(hidden)] // for the built-in systems
-    fn stored_settings(role: &NodeConfig, config: &Self::Config) -> Vec<(&'static str, String)> {
-        let _ = (role, config);
+    fn stored_settings(
+        node_config: &NodeConfig,
+        config: &Self::Config,
+    ) -> Vec<(&'static str, String)> {
+        let _ = (node_config, config);
         Vec::new()
     }
 
@@ -351,14 +374,14 @@ pub trait ServerMachine: Service {
         BTreeSet::new()
     }
 
-    /// The time until a silent node is suspected, without heartbeat delays; `None` for never.
+    /// For a failure detector, the length of silence after which it suspects a node.
     fn silence(config: &Self::Config) -> Option<SuspicionTimeout> {
         let _ = config;
         None
     }
 
-    /// Returns whether the clock shows the time of day, which can be set. Only a seeded bug uses
-    /// such a clock.
+    /// Returns whether the state machine reads the time of day instead of a monotonic clock. A
+    /// fault can set that time, and so mislead the node. Only a seeded bug does this.
     fn is_misled(config: &Self::Config) -> bool {
         let _ = config;
         false
@@ -377,22 +400,22 @@ pub fn client_ports(plans: &[NodePlan]) -> BTreeMap<NodeNumber, SocketAddr> {
 }
 
 /// Returns a node and its peers, which are the founders of the cluster. A node that joined later is
-/// no founder and has no peers in its role, so its result is empty.
-pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
-    let peers = role.peers.clone();
+/// no founder and has no peers in its `NodeConfig`, so its result is empty.
+pub fn all_nodes(node_config: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
+    let peers = node_config.peers.clone();
     peers
         .into_iter()
-        .chain((!role.has_joined()).then_some(role.node))
+        .chain((!node_config.has_joined()).then_some(node_config.node))
 }
 
-/// Looks up the role's seeded bug in `known`, and converts it with `named`. Returns `None` if the
-/// node runs no bug.
+/// Looks up the node's seeded bug (a "wrong version" of its protocol) in `known`, and converts it
+/// with `named`. Returns `None` if the node runs no bug.
 pub fn wrong_version<W>(
-    role: &NodeConfig,
+    node_config: &NodeConfig,
     known: &'static [Bug],
     named: fn(&str) -> Option<W>,
 ) -> Result<Option<W>, ConfigError> {
-    let Some(name) = role.bug.as_deref() else {
+    let Some(name) = node_config.bug.as_deref() else {
         return Ok(None);
     };
     let found = known.iter().find(|bug| bug.name == name);

@@ -1,5 +1,13 @@
-//! Checks the traces of all nodes of a run: each trace by itself, and then that every delivered
-//! message was sent.
+//! Checks, after a run, that the runtime has faithfully executed the state machine that the model
+//! checker checks.
+//!
+//! Each node records its inputs, outputs and writes to disk in a file, its *trace*. The check has
+//! two steps:
+//!
+//! 1. Each trace is replayed by itself (`replay.rs`). The state machine gets the recorded inputs,
+//!    and must produce the recorded outputs. No output may have left before the writes that it
+//!    waits for were durable.
+//! 2. The traces are compared: no message was delivered more often than it was sent.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -76,11 +84,12 @@ impl TraceVerdict {
     }
 }
 
-/// Checks the traces of a run of machine `M`. `config` builds the state machine's configuration
-/// from a node's *role*: its name, peers, settings and seeded bug.
+/// Checks the traces of a run of the state machine `M`. `config` builds its configuration from the
+/// name, peers, settings and seeded bug that a trace records for its node.
 ///
-/// For a built-in system, use [`BuiltIn::judge_traces`](crate::systems::BuiltIn::judge_traces), which
-/// also knows the rules of earlier releases.
+/// For a built-in system, use [`BuiltIn::judge_traces`](crate::systems::BuiltIn::judge_traces). If
+/// an earlier release has recorded the traces, that function replays them with the protocol's
+/// behaviour of that release.
 pub fn judge<M: Machine>(
     traces: &BTreeMap<NodeId, PathBuf>,
     config: &dyn Fn(&NodeConfig) -> Result<M::Config, String>,
@@ -89,12 +98,14 @@ pub fn judge<M: Machine>(
     judge_untyped(traces, untyped::machine_type::<M>(), &config)
 }
 
+/// Like `judge`, for a state machine that is described by `kind` instead of a type parameter. So
+/// this code is compiled once for all protocols.
 pub(crate) fn judge_untyped(
     traces: &BTreeMap<NodeId, PathBuf>,
     kind: &'static MachineType,
     config: &dyn Fn(&TraceStart) -> Result<DynConfig, String>,
 ) -> Result<TraceVerdict, TraceError> {
-    let mut followed = Vec::new();
+    let mut replays = Vec::new();
     let mut nodes = BTreeMap::new();
     for (node, path) in traces {
         let mut replay = DynReplay::new(kind, Box::new(config));
@@ -104,15 +115,15 @@ pub(crate) fn judge_untyped(
             return Ok(TraceVerdict { violation, nodes });
         }
         nodes.insert(*node, replay.tally);
-        followed.push((*node, replay));
+        replays.push((*node, replay));
     }
     Ok(TraceVerdict {
-        violation: find_unsent(traces, &followed),
+        violation: find_unsent(traces, &replays),
         nodes,
     })
 }
 
-/// Follows a node through its trace up to the first violation.
+/// Replays one node's trace up to the first violation.
 fn replay_file(
     node: NodeId,
     path: &Path,
@@ -121,8 +132,8 @@ fn replay_file(
     let mut reader = TraceReader::open(path)?;
     while let Some(next) = reader.next()? {
         let wrong = match &next.line {
-            TraceLine::Start(TraceStart { role, .. }) if role.node != node => {
-                Err(format!("the trace is of {}, not of {node}", role.node))
+            TraceLine::Start(TraceStart { role: recorded, .. }) if recorded.node != node => {
+                Err(format!("the trace is of {}, not of {node}", recorded.node))
             }
             _ => replay.check(&next),
         };
@@ -144,15 +155,15 @@ fn find_unsent(
     nodes: &[(NodeId, DynReplay<'_>)],
 ) -> Option<Violation> {
     // Count the copies sent of each message, and then subtract one for each delivery.
-    let mut under_way: BTreeMap<(NodeId, NodeId, Fingerprint), usize> = BTreeMap::new();
+    let mut in_flight: BTreeMap<(NodeId, NodeId, Fingerprint), usize> = BTreeMap::new();
     for (from, replay) in nodes {
         for (to, message) in &replay.sent {
-            *under_way.entry((*from, *to, *message)).or_default() += 1;
+            *in_flight.entry((*from, *to, *message)).or_default() += 1;
         }
     }
     for (to, replay) in nodes {
         for (from, message, line) in &replay.delivered {
-            let left = under_way.entry((*from, *to, *message)).or_default();
+            let left = in_flight.entry((*from, *to, *message)).or_default();
             if *left == 0 {
                 return Some(Violation {
                     node: *to,

@@ -1,10 +1,14 @@
-//! Merges the traces of all nodes into one sequence of steps, in which no message arrives before it
-//! was sent.
+//! Replays the traces of all nodes of a run as one execution, so that a protocol's properties can
+//! be checked on the states of the whole cluster.
 //!
-//! Traces have no common clock, so this need not be the order in real time. But every such order is
-//! a possible execution of the cluster (Lamport 1978; Chandy and Lamport 1985). The nodes take
-//! turns, one step each, so that steps without a causal order tend to overlap. A *call* is a start
-//! or a step of a node.
+//! A *trace* is one node's record of a run, with one line for each event. The lines that run the
+//! state machine are *calls*: a start, or a step with one input. The other lines say when outputs
+//! left, and when writes reached the disk.
+//!
+//! The nodes take turns, one call each, so that steps without a causal order tend to overlap. A
+//! node whose next step receives a message misses its turn until that message has been sent. Traces
+//! have no common clock, so this need not be the order in real time. But every such order is a
+//! possible execution of the cluster (Lamport 1978; Chandy and Lamport 1985).
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -27,11 +31,15 @@ pub struct TracedCall<'a> {
     pub line: usize,
     /// The node's clock.
     pub clock: Clock,
-    /// The result of each free choice, such as a vote, that the state machine makes in this call.
+    /// The runtime's random picks in this call. A state machine can leave a decision to its host,
+    /// such as a vote to commit or to abort. Each number is the index of the alternative that was
+    /// picked.
     pub chosen: &'a [u8],
-    /// True if the call is part of the run's end, where a protocol's properties of the end are
-    /// checked. The end is the second half of the calls that follow the last request or start at
-    /// any node.
+    /// True if the call is in the final part of the run. Some properties, such as convergence, need
+    /// hold only once faults and requests have stopped, and are checked there.
+    ///
+    /// The final part is the second half of the calls that follow the last request or start at any
+    /// node. The first half gives the nodes time to react.
     pub is_at_end: bool,
     /// The event that causes the call.
     pub cause: TracedCause<'a>,
@@ -78,7 +86,8 @@ struct NodeTrace<'a> {
     is_over: bool,
 }
 
-/// The numbers of calls that the replay has not reached yet.
+/// The numbers of calls that the replay has not reached yet, from which it knows when the final
+/// part begins.
 #[derive(Default)]
 struct CallsLeft {
     all: usize,
@@ -101,8 +110,8 @@ impl CallsLeft {
         Ok(left)
     }
 
-    /// Counts a line as replayed. Returns whether it is part of the run's end.
-    fn take(&mut self, line: &TraceLine) -> bool {
+    /// Counts a line as replayed. Returns whether it is in the final part of the run.
+    fn count_off(&mut self, line: &TraceLine) -> bool {
         self.all = self.all.saturating_sub(is_call(line).into());
         if is_from_outside(line) {
             self.from_outside = self.from_outside.saturating_sub(1);
@@ -151,8 +160,11 @@ pub(crate) fn replay_merged(
         for trace in &mut nodes {
             while let Some(next) = trace.next_line(kind, &mut in_flight)? {
                 has_moved = true;
-                let is_at_end = left.take(&next.line);
-                if trace.take(&next, is_at_end, config, on_call).is_none() {
+                let is_at_end = left.count_off(&next.line);
+                if trace
+                    .replay_line(&next, is_at_end, config, on_call)
+                    .is_none()
+                {
                     return Ok(false);
                 }
                 for (to, message) in trace.replay.sent.drain(..) {
@@ -200,6 +212,7 @@ impl NodeTrace<'_> {
         Ok(Some(next))
     }
 
+    /// Returns the message that this line delivers to the node, if any.
     fn delivered_message(&self, kind: &MachineType, line: &TraceLine) -> Option<MessageName> {
         let TraceLine::Step(step) = line else {
             return None;
@@ -212,7 +225,7 @@ impl NodeTrace<'_> {
     }
 
     /// Replays a line, and reports it if it is a call. Returns `None` if the replay must end.
-    fn take(
+    fn replay_line(
         &mut self,
         next: &NumberedLine,
         is_at_end: bool,
@@ -221,7 +234,7 @@ impl NodeTrace<'_> {
     ) -> Option<()> {
         // Copy the input first, because replaying the step removes the timer that expires.
         let input = match &next.line {
-            TraceLine::Step(step) => Some(self.replay.copy_of(&step.input)?),
+            TraceLine::Step(step) => Some(self.replay.peek_input(&step.input)?),
             _ => None,
         };
         self.replay.check(next).ok()?;

@@ -1,18 +1,20 @@
-//! Checks one node's trace against its state machine.
+//! Checks that one node's runtime has faithfully executed its state machine.
+//!
+//! During a run, the runtime records the node's inputs, outputs and writes to disk in a file, the
+//! *trace*. The replay here feeds the same inputs to a fresh state machine. It also keeps the books
+//! that a correct runtime would keep, and compares each line of the trace with them.
 //!
 //! A *persist* is a write that the state machine requests. The runtime *hands* persists to the disk
-//! in batches, called *frames*, one frame at a time. A *gated* output must wait until all earlier
-//! persists are durable. The table shows what is checked for each kind of line:
+//! in batches, and later learns that they are durable. A message or response with `Gate::Durable`
+//! must wait until all earlier persists are.
 //!
-//! ```text
-//!  start    the data is a prefix of the persists handed over, and contains all
-//!           durable ones; the incarnation is higher than the last
-//!  step     a timer that expires was set; outputs and state have the recorded hashes
-//!  leaves   the next output in the machine's order, with all persists durable
-//!           that a gated one waits for
-//!  handed   the oldest requested persists
-//!  durable  the frame in flight
-//! ```
+//! | line | event | check |
+//! |---|---|---|
+//! | `start` | the node starts | Its data has all durable persists, and some prefix of those that were only handed over. Its count of starts, the *incarnation*, has risen. |
+//! | `step` | the state machine gets an input | A timer that expires was set. The outputs and the state have the recorded hashes. |
+//! | `leaves` | outputs leave the node | They leave in the state machine's order, and the persists that they wait for are durable. |
+//! | `handed` | persists go to the disk | That many were requested. |
+//! | `durable` | persists have become durable | That many were handed over. |
 //!
 //! This check shares no code with the runtime's `gate.rs`, which holds the outputs back, because a
 //! shared mistake would be invisible.
@@ -42,8 +44,8 @@ pub struct Replay<'a, M: Machine> {
 }
 
 impl<'a, M: Machine> Replay<'a, M> {
-    /// Creates a replay that has seen no events yet. `config` builds a node's configuration from
-    /// its role.
+    /// Creates a replay that has seen no events yet. `config` builds the state machine's
+    /// configuration from the name, peers, settings and seeded bug that the trace records.
     pub fn new(config: &'a dyn Fn(&NodeConfig) -> Result<M::Config, String>) -> Self {
         let config = |start: &TraceStart| Ok(Box::new(config(&start.role)?) as DynConfig);
         Replay {
@@ -79,7 +81,8 @@ pub(super) struct DynReplay<'a> {
 pub struct TraceCounts {
     /// Starts of the node.
     pub starts: usize,
-    /// The starts that found damaged data outside the journal.
+    /// The starts that found damaged *bulk data*: data that is stored outside the journal, and that
+    /// a run may damage on purpose.
     pub damaged: usize,
     /// Steps of the machine.
     pub steps: usize,
@@ -94,7 +97,7 @@ pub struct TraceCounts {
 /// The data that a disk must contain after a crash, and the data that it may contain.
 struct ReplayDisk {
     /// The durable data.
-    memory: Box<dyn DynDurable>,
+    data: Box<dyn DynDurable>,
     /// The persists that were handed to the disk but are not yet durable, oldest first.
     handed: VecDeque<BoxValue>,
 }
@@ -105,16 +108,29 @@ struct ReplayNode {
     node: NodeId,
     machine: Box<dyn DynMachine>,
     timers: Vec<Box<dyn DynTimer>>,
-    /// The waiting outputs: identity, receiver, and how many persists must be durable first.
-    held: VecDeque<(Fingerprint, Option<NodeId>, u64)>,
+    /// The messages and responses that have not left yet, in order.
+    held: VecDeque<HeldOutput>,
+    /// The persists that were requested, but not yet handed to the disk.
     pending: VecDeque<BoxValue>,
+    /// The number of persists that this incarnation has requested.
     requested: u64,
+    /// The number of those that are durable.
     durable: u64,
     /// The durable persists that the machine does not know about yet.
     unreported: usize,
     clock: Clock,
 }
 
+/// A message or a response that the state machine has emitted.
+struct HeldOutput {
+    fingerprint: Fingerprint,
+    /// The receiver; `None` for a response.
+    to: Option<NodeId>,
+    /// The number of persists that must be durable before the output leaves.
+    waits_for: u64,
+}
+
+/// The description of a line that a correct runtime would not have written.
 type Mismatch = String;
 
 impl<'a> DynReplay<'a> {
@@ -125,7 +141,7 @@ impl<'a> DynReplay<'a> {
             running: None,
             incarnation: 0,
             disk: ReplayDisk {
-                memory: (kind.new_memory)(),
+                data: (kind.new_memory)(),
                 handed: VecDeque::new(),
             },
             sent: Vec::new(),
@@ -140,22 +156,23 @@ impl<'a> DynReplay<'a> {
 
     /// The data on the node's disk.
     pub(super) fn disk(&self) -> &dyn Any {
-        self.disk.memory.durable()
+        self.disk.data.durable()
     }
 
-    /// Returns a copy of the next step's input, without consuming its timer; `None` if the input is
-    /// impossible.
-    pub(super) fn copy_of(&self, taken: &TraceInput) -> Option<DynInput> {
+    /// Decodes the input of the next step without replaying it, for a caller that needs a copy of
+    /// its own (`merge.rs`). Returns `None` if the input is impossible.
+    pub(super) fn peek_input(&self, recorded: &TraceInput) -> Option<DynInput> {
         let running = self.running.as_ref()?;
-        let TraceInput::Timer { timer, .. } = taken else {
-            return running.decode_input(taken).ok();
+        let TraceInput::Timer { timer, .. } = recorded else {
+            return running.decode_input(recorded).ok();
         };
         let set = running.timers.iter().find(|set| hash_of(*set) == *timer)?;
         Some(DynInput::Timer((**set).copy()))
     }
 
-    /// Checks one line against the state machine. `chosen` are the cases of the line's free
-    /// choices.
+    /// Checks one line against the state machine. A state machine can leave a decision to its host,
+    /// such as a vote to commit or to abort. `chosen` has the alternatives that the real node
+    /// picked in this line.
     fn check_line(
         &mut self,
         number: usize,
@@ -196,7 +213,7 @@ impl<'a> DynReplay<'a> {
                     return Err("more persists are durable than were handed to the disk".to_owned());
                 }
                 for persist in self.disk.handed.drain(..*count) {
-                    self.disk.memory.apply(&*persist);
+                    self.disk.data.apply(&*persist);
                 }
                 running.durable += *count as u64;
                 running.unreported += count;
@@ -222,12 +239,15 @@ impl<'a> DynReplay<'a> {
             ));
         }
         self.incarnation = start.incarnation;
-        self.tally.damaged += usize::from(self.disk.recover(self.kind, start)?);
+        let is_damaged = self.disk.recover(self.kind, start)?;
+        self.tally.damaged += usize::from(is_damaged);
+
         let config = (self.config)(start)?;
         let clock = Clock(start.clock);
-        // The description of the start. Its recorder is empty, because a replay writes no trace.
-        let begins = (&Recorder::default(), &start.role, start.incarnation);
-        let machine = self.disk.memory.recover(config, clock, begins, choices);
+        // `recover` records the start in a trace. A replay writes none, so it passes an empty
+        // recorder.
+        let for_trace = (&Recorder::default(), &start.role, start.incarnation);
+        let machine = self.disk.data.recover(config, clock, for_trace, choices);
         compare("outputs", machine.outputs_hash(), start.outputs)?;
         compare("state", machine.state_hash(), start.state)?;
         let mut running = ReplayNode {
@@ -252,31 +272,31 @@ impl<'a> DynReplay<'a> {
 
 impl ReplayDisk {
     /// Checks that a start found the durable data, plus a prefix of the persists handed over since.
-    /// Returns whether data outside the journal is damaged.
+    /// Returns whether bulk data is damaged.
     fn recover(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
+        // The hash of the data that the node found.
         let found = start.found;
-        let mut whole = (kind.new_memory)();
+        let mut found_data = (kind.new_memory)();
         // A state machine with bulk data records all the data that it found, not only a hash.
         if let Some(bytes) = &start.whole {
-            let read = whole.read_durable(bytes.as_slice());
+            let read = found_data.read_durable(bytes.as_slice());
             read.map_err(|error| format!("what it found cannot be read: {error}"))?;
         }
         let count = self.handed.len();
         let mut is_damaged = false;
         // Apply the handed persists one by one, until the data matches what the node found.
         loop {
-            if hash_of(self.memory.durable()) == found {
+            if hash_of(self.data.durable()) == found {
                 self.handed.clear();
                 return Ok(false);
             }
-            // Bulk data lies outside the journal, and a run may damage it on purpose. If only that
-            // data differs, it was damaged. Keep looking for an exact match first.
-            let rest =
-                |memory: &dyn DynDurable| without_bulk(|| memory.durable().write(Vec::new()));
-            is_damaged |= start.whole.is_some() && rest(&*self.memory) == rest(&*whole);
+            // If only the bulk data differs, it was damaged. But keep looking for an exact match
+            // first.
+            let rest = |data: &dyn DynDurable| without_bulk(|| data.durable().write(Vec::new()));
+            is_damaged |= start.whole.is_some() && rest(&*self.data) == rest(&*found_data);
             let Some(persist) = self.handed.pop_front() else {
                 if is_damaged {
-                    self.memory = whole;
+                    self.data = found_data;
                     return Ok(true);
                 }
                 return Err(format!(
@@ -284,7 +304,7 @@ impl ReplayDisk {
                      of {count} persists that had been handed to the disk"
                 ));
             };
-            self.memory.apply(&*persist);
+            self.data.apply(&*persist);
         }
     }
 }
@@ -321,8 +341,8 @@ impl ReplayNode {
     }
 
     /// Checks that the input in a line is possible, and decodes it. An expiring timer is consumed.
-    fn check_input(&mut self, taken: &TraceInput) -> Result<DynInput, Mismatch> {
-        match taken {
+    fn check_input(&mut self, recorded: &TraceInput) -> Result<DynInput, Mismatch> {
+        match recorded {
             TraceInput::Timer { timer, name } => {
                 let set = self.timers.iter().position(|set| hash_of(set) == *timer);
                 let set = set.ok_or_else(|| format!("timer {name} expires and is not set"))?;
@@ -334,12 +354,12 @@ impl ReplayNode {
             }
             _ => {}
         }
-        self.decode_input(taken)
+        self.decode_input(recorded)
     }
 
-    fn decode_input(&self, taken: &TraceInput) -> Result<DynInput, Mismatch> {
+    fn decode_input(&self, recorded: &TraceInput) -> Result<DynInput, Mismatch> {
         let unknown = |error| format!("an input that cannot be read: {error}");
-        Ok(match taken {
+        Ok(match recorded {
             TraceInput::Message { from, message } => DynInput::Message {
                 from: *from,
                 message: (self.kind.read_message)(message.as_slice()).map_err(unknown)?,
@@ -358,9 +378,10 @@ impl ReplayNode {
         })
     }
 
+    /// Enters the outputs of the state machine's last start or step into the books.
     fn take_outputs(&mut self) {
         for output in self.machine.take() {
-            let (which, to, gate) = match output {
+            let (fingerprint, to, gate) = match output {
                 DynOutput::Persist(records) => {
                     self.pending.push_back(records);
                     self.requested += 1;
@@ -380,30 +401,39 @@ impl ReplayNode {
                 }
                 DynOutput::Answer { id, outcome, gate } => (answer_to(id.0, &outcome), None, gate),
             };
-            let behind = match gate {
+            let waits_for = match gate {
                 Gate::Durable => self.requested,
                 Gate::Now => 0,
             };
-            self.held.push_back((which, to, behind));
+            self.held.push_back(HeldOutput {
+                fingerprint,
+                to,
+                waits_for,
+            });
         }
     }
 
     /// Checks that `output` is the next to leave, and that its persists are durable. Returns the
     /// receiver, if the output is a message.
     fn check_output(&mut self, output: Fingerprint) -> Result<Option<NodeId>, Mismatch> {
-        let Some((expected, to, behind)) = self.held.pop_front() else {
+        let Some(HeldOutput {
+            fingerprint: expected,
+            to,
+            waits_for,
+        }) = self.held.pop_front()
+        else {
             return Err(format!("output {output} leaves, and none was asked for"));
         };
         if output != expected {
-            let is_held = self.held.iter().any(|(which, ..)| *which == output);
+            let is_held = self.held.iter().any(|held| held.fingerprint == output);
             return Err(match is_held {
                 true => format!("output {output} overtakes {expected}, which was asked for before"),
                 false => format!("output {output} leaves, where {expected} is the next"),
             });
         }
-        if behind > self.durable {
+        if waits_for > self.durable {
             return Err(format!(
-                "output {output} leaves behind {behind} persists of which {} are durable",
+                "output {output} leaves behind {waits_for} persists of which {} are durable",
                 self.durable
             ));
         }

@@ -1,13 +1,26 @@
-//! The *bridge* of a Maelstrom node. It runs the node's program, and connects it with its peers and
-//! clients.
+//! Runs a program that was written for Maelstrom as a node under Tribunal's faults.
 //!
-//! The program sees only lines of JSON. Between nodes they travel over TCP, so that all faults of
-//! the harness apply: a message is lost if its receiver is down, and delayed if the link is cut.
+//! Such a program only reads and writes lines of JSON, on its standard input and output. So the
+//! harness starts a *bridge* as each node, and the bridge starts the program. Between bridges, the
+//! lines travel over TCP, so that all faults of the harness apply: a message is lost if its
+//! receiver is down, and delayed if the link is cut.
 //!
-//! The *driver* is the process that runs the clients, and Maelstrom's *services*: stores such as
-//! `lin-kv` that every node can call. `NAMES` lists them. In a *flood*, nodes send more messages
-//! than can ever be delivered. A *gauge* counts the messages of a queue, so that a flood is
-//! noticed.
+//! Each bridge also has a connection from the driver. That process runs the clients, and
+//! Maelstrom's *services*: stores such as `lin-kv` that every node can call. `NAMES` lists them.
+//!
+//! A message from this node's program to a peer's passes through these functions, each of which
+//! runs on a thread of its own:
+//!
+//! 1. `route_output` reads the program's output. A response to a client goes straight to the
+//!    driver.
+//! 2. `delay` holds any other message for the network's latency.
+//! 3. The thread of `spawn_link` writes the message to the peer's connection.
+//! 4. At the peer, `serve` reads that connection. Another `serve` reads the driver's.
+//! 5. `write_input` gives the message to the peer's program.
+//!
+//! Three more threads `accept` connections, `exit_with` the program's exit code, and
+//! `watch_for_flood`. In a *flood*, nodes send more messages than can ever be delivered. A *gauge*
+//! counts the messages of a queue, so that a flood is noticed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -62,10 +75,12 @@ struct NodeBridge {
     peers: HashMap<String, PeerLink>,
     /// The connection to the driver, which hosts the clients and the services.
     driver: Mutex<Option<TcpStream>>,
-    /// Requests that wait until the program is ready; `None` once it is.
+    /// The messages that wait until the program is ready; `None` once it is. Clients' requests
+    /// always wait here.
     early: Mutex<Option<Vec<String>>>,
-    /// True if the program needs a `topology` message. Messages from peers then wait in `early`
-    /// too.
+    /// True if the program needs a `topology` message after `init`. Messages from peers then wait
+    /// in `early` too, so that they cannot overtake it. Otherwise, they need not wait: `init` is
+    /// already first in the program's queue.
     needs_topology: bool,
     /// Lines for the program.
     input: Sender<String>,
@@ -84,8 +99,9 @@ struct NodeBridge {
 /// their addresses, the workload, the topology, the latency in milliseconds, its distribution, the
 /// name of the first node, and the program.
 ///
-/// The result means success, and is never `Ok(false)`. Usually, another thread exits the process
-/// first, with the program's exit code.
+/// This normally does not return, because another thread exits the process with the program's exit
+/// code. The `bool` is the success flag that all commands of the shipped drivers return; here, it
+/// is always true.
 pub fn run(arguments: &[String]) -> io::Result<bool> {
     let [
         name,
@@ -128,7 +144,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     }
 
     let listener = TcpListener::bind((address.as_str(), PORT))?;
-    let copy = create_input_log()?;
+    let input_log = create_input_log()?;
     let mut child = Command::new(&program[0])
         .args(&program[1..])
         .stdin(Stdio::piped())
@@ -142,7 +158,9 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     let streams = child.stdin.take().zip(child.stdout.take());
     let (stdin, stdout) = streams.expect("both are piped");
 
-    let ((input, lines), (network, in_flight), (end, ended)) = (channel(), channel(), channel());
+    let (input, input_lines) = channel();
+    let (network, in_flight) = channel();
+    let (end, ended) = channel();
     let others = peers.iter().filter(|(peer, _)| *peer != name);
     let links = others.map(|(peer, address)| (peer.to_string(), spawn_link(address)));
     let node = Arc::new(NodeBridge {
@@ -163,24 +181,31 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     // Queue `init` before any thread starts, so that nothing can overtake it.
     node.deliver(name, Message::new(HARNESS, name, init).line());
 
+    // The program's responses to `init` and `topology`.
     let (reply_to, replies) = channel();
-    let mut draw = latencies(latency, distribution, address);
-    let [reading, accepting, delaying, watching] = [(); 4].map(|()| Arc::clone(&node));
+    let mut next_latency = latencies(latency, distribution, address);
     let stdout = BufReader::new(stdout);
-    thread::spawn(move || reading.end.send(reading.route_output(stdout, &reply_to)));
-    thread::spawn(move || exit_with(&mut child, ended.recv().unwrap_or(Ok(()))));
-    thread::spawn(move || delaying.delay(&in_flight, &mut draw));
-    thread::spawn(move || watching.watch_for_flood());
-    let accepting = thread::spawn(move || accept(&accepting, &listener));
 
-    // Wait for the driver's connection first, because a program may call a service or a peer as
-    // soon as it knows its name.
+    // The end of the program's output, or a mistake in it, ends the node.
+    let bridge = Arc::clone(&node);
+    thread::spawn(move || bridge.end.send(bridge.route_output(stdout, &reply_to)));
+    thread::spawn(move || exit_with(&mut child, ended.recv().unwrap_or(Ok(()))));
+
+    let bridge = Arc::clone(&node);
+    thread::spawn(move || bridge.delay(&in_flight, &mut next_latency));
+    let bridge = Arc::clone(&node);
+    thread::spawn(move || bridge.watch_for_flood());
+    let bridge = Arc::clone(&node);
+    let accepting = thread::spawn(move || accept(&bridge, &listener));
+
+    // Wait for the driver's connection before the program gets `init`, because a program may call a
+    // service or a peer as soon as it knows its name.
     let began = Instant::now();
     while node.driver.lock().is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
         thread::sleep(Duration::from_millis(10));
     }
     let gauge = Arc::clone(&node.input_gauge);
-    thread::spawn(move || write_input(lines, stdin, copy, &gauge));
+    thread::spawn(move || write_input(input_lines, stdin, input_log, &gauge));
 
     expect_reply("init", &replies);
     if node.needs_topology {
@@ -414,9 +439,11 @@ impl NodeBridge {
             let mut message: Message = serde_json::from_str(&line)?;
             let text = message.body.get("text").and_then(Json::as_str);
             match (&*message.src, text) {
-                // The driver's first message identifies its connection. A later one reports a
-                // malformed response.
+                // The driver's first message identifies its connection.
                 (DRIVER, None) => *self.driver.lock() = Some(stream.try_clone()?),
+                // The driver has found that the program's response to a client was malformed. That
+                // is a bug of the program, so end the node, with the driver's explanation in its
+                // log.
                 (DRIVER, Some(why)) => drop(self.end.send(Err(io::Error::other(why)))),
                 // Replies from services have the network's latency too.
                 (src, _) if NAMES.contains(&src) => {
@@ -505,7 +532,7 @@ fn topology_of(topology: &str, names: &[&str]) -> Json {
             "tree4" => parent(4),
             "total" => true,
             // A grid: the node below, or the next node in the same row.
-            _ => low + width == high || low + 1 == high && high % width != 0,
+            _ => low + width == high || (low + 1 == high && high % width != 0),
         }
     };
     let neighbours = |one: usize| {

@@ -1,15 +1,24 @@
-//! The source of a node's free choices.
+//! Decides a server's *free choices*.
+//!
+//! A state machine has no randomness of its own. Where a protocol may do either of several things,
+//! such as vote to commit or to abort, it lists the alternatives, and lets its host pick one. A
+//! *case* is the index of the chosen alternative.
+//!
+//! A server normally picks at random. But when a harness *scripts* the node, to repeat a path of
+//! the model checker on real processes, the harness supplies the cases of that path.
 
 use tribunal_machine::choices::Choices;
 
-/// Decides the free choices of each call of the state machine: at random, or as a harness dictates.
+/// Supplies the cases for each *call* of the state machine: its start, or one step.
 pub(in crate::runtime) struct ChoiceSource {
     /// The seed of the next call; `None` while a harness scripts the node.
     seed: Option<u64>,
     /// The cases that the harness has chosen, and that no call has used yet.
     given: Vec<u8>,
-    /// True if the state machine has reached a choice for which the harness gave no case.
-    pub(super) was_open: bool,
+    /// True if the state machine has reached a choice for which the harness gave no case. It has
+    /// then taken the first alternative, and is ahead of the script. `scripted.rs` reports that to
+    /// the harness.
+    pub(super) has_run_out: bool,
 }
 
 impl ChoiceSource {
@@ -17,7 +26,7 @@ impl ChoiceSource {
         ChoiceSource {
             seed: Some(seed),
             given: Vec::new(),
-            was_open: false,
+            has_run_out: false,
         }
     }
 
@@ -25,7 +34,7 @@ impl ChoiceSource {
         ChoiceSource {
             seed: None,
             given,
-            was_open: false,
+            has_run_out: false,
         }
     }
 
@@ -41,7 +50,8 @@ impl ChoiceSource {
         // Keep the cases that this call has not used for the next call.
         let used = choices.made().len().min(self.given.len());
         self.given.drain(..used);
-        self.was_open |= choices.into_open().is_some();
+        // An *open* choice is one that had no case.
+        self.has_run_out |= choices.into_open().is_some();
         result
     }
 }

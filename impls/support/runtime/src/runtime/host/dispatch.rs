@@ -1,9 +1,17 @@
-//! Dispatches the outputs that leave a node: records them in the trace, delivers them, and counts
-//! them towards a requested crash.
+//! The output side of a server's main loop: sends the state machine's messages and responses.
 //!
-//! The *gate* holds outputs until earlier writes to disk are durable. An output is *early* if it
-//! leaves before that. `self.crash` is the place where a harness has asked the node to crash, and
-//! `self.crashing` is set once the node has reached it.
+//! The *gate* holds an output back until the earlier writes to disk that it depends on are durable.
+//! Each output that the gate releases goes through three steps:
+//!
+//! 1. It is recorded in the node's *trace*, the file from which the harness later checks the
+//!    runtime.
+//! 2. It is queued for its peer or client.
+//! 3. It is counted towards a requested crash.
+//!
+//! The harness can ask a node to crash itself after a certain output, such as the third
+//! `vote-reply`. `self.crash` holds that request, and `self.crashing` is set once the node has
+//! reached the output. A request can be limited to *early* outputs, which leave while an earlier
+//! write is not durable yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +33,14 @@ use crate::untyped::{AnyValue, BoxValue, DynInput};
 /// The maximum time that a crashing node waits for its last output to reach the kernel.
 const LAST_OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
+/// A message or a response that waits in the gate.
 pub(super) enum Outgoing {
     Send {
         to: NodeId,
         message: BoxValue,
-        /// The session at the time of the output.
+        /// For a protocol with ordered connections (*sessions*), the one that was up when the state
+        /// machine emitted the message. If it breaks while the message waits, the message is
+        /// dropped, so that it cannot turn up in a later session.
         session: Option<u64>,
     },
     Answer {
@@ -47,10 +58,11 @@ impl Outgoing {
     }
 }
 
+/// A requested crash that the node has reached, and is about to perform.
 pub(super) struct PendingCrash {
     place: CrashPoint,
-    /// The queue of the last response, if the last output was a response.
-    last: Option<Arc<Outbox>>,
+    /// The client's queue, if the last output was a response. The crash waits until that is empty.
+    last_response: Option<Arc<Outbox>>,
 }
 
 impl MachineHost {
@@ -58,8 +70,9 @@ impl MachineHost {
     /// status whose earlier outputs have all left.
     pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
         loop {
-            // Update the peers first: the step that adds a node also sends the first message to it.
-            self.peers.follow(self.machine.roster());
+            // The roster has the addresses of added nodes. Look at it first, because the step that
+            // adds a node also sends the first message to it.
+            self.peers.link_added_nodes(self.machine.roster());
 
             let leaving = self.release_outputs()?;
             let is_idle = leaving.is_empty();
@@ -80,14 +93,15 @@ impl MachineHost {
                 None => {}
             }
         }
+
         let is_due = |request: &mut StatusRequest| self.gate.has_passed(request.after);
         while let Some(request) = self.status_queue.pop_front_if(is_due) {
             // A harness asks for the status before it ends a run, so the trace must be complete.
             self.recorder.flush()?;
-            let (view, repairs) = (&request.view, request.repairs);
-            let mut status = client_server::status_body(view, repairs, self.incarnation);
-            if let Some(served) = request.served {
-                status.insert("served".into(), served.into());
+            let (view, is_repairing) = (&request.view, request.is_repairing);
+            let mut status = client_server::status_body(view, is_repairing, self.incarnation);
+            if let Some(count) = request.requests_served {
+                status.insert("served".into(), count.into());
             }
             if let Some(since) = request.led_since {
                 status.insert("led_ms".into(), (since.elapsed().as_millis() as u64).into());
@@ -98,7 +112,7 @@ impl MachineHost {
     }
 
     fn dispatch(&mut self, output: Outgoing, early: bool) {
-        // A node that a harness scripts gives its outputs to the harness, instead of sending them.
+        // When a harness feeds the node a path of the model checker, it takes the outputs too.
         if self.capture(&output) {
             return;
         }
@@ -111,6 +125,7 @@ impl MachineHost {
                 message,
                 session,
             } => {
+                // Log any vote or promise in the message, for the harness to check.
                 self.claims.on_send(self.node, to, &*message);
                 self.send(to, &*message, session);
                 if self.crash.as_ref().is_some_and(|it| it.matches(&message)) {
@@ -120,20 +135,20 @@ impl MachineHost {
             Outgoing::Answer { id, outcome } => {
                 // Only a success counts towards a crash, because a refusal promises nothing.
                 let promises = matches!(outcome, Outcome::Ok(_));
-                let last = self.answer(id, outcome);
+                let last_response = self.answer(id, outcome);
                 if promises {
-                    self.count_output(CrashAfter::Answer, early, last);
+                    self.count_output(CrashAfter::Answer, early, last_response);
                 }
             }
         }
     }
 
     /// Counts an output towards the requested crash. Returns whether the node should crash now.
-    pub(super) fn count_output(
+    fn count_output(
         &mut self,
         output: CrashAfter,
         early: bool,
-        last: Option<Arc<Outbox>>,
+        last_response: Option<Arc<Outbox>>,
     ) -> bool {
         let Some(place) = &mut self.crash else {
             return false;
@@ -142,15 +157,25 @@ impl MachineHost {
             return false;
         }
         let place = place.clone();
-        self.crashing = Some(PendingCrash { place, last });
+        self.crashing = Some(PendingCrash {
+            place,
+            last_response,
+        });
         true
     }
 
-    /// Returns whether a frame of the journal (a batch of writes) has a record of the kind that
-    /// counts towards the requested crash.
-    pub(super) fn is_of_kind(&self, frame: &[BoxValue]) -> bool {
+    /// Counts the *frame* (a batch of writes to disk) that was last handed to the disk towards the
+    /// requested crash, if it matches. `after` says if the frame is about to be written, or has
+    /// just become durable. Returns whether the node should crash now.
+    pub(super) fn count_frame(&mut self, after: CrashAfter) -> bool {
+        let (early, last_response) = (false, None);
+        self.frame_matches_crash && self.count_output(after, early, last_response)
+    }
+
+    /// Returns whether a frame has a record of the kind that counts towards the requested crash.
+    pub(super) fn matches_crash(&self, frame: &[BoxValue]) -> bool {
         let records = frame.iter();
-        let mut records = records.flat_map(|persist| (self.served.kind.records_of)(&**persist));
+        let mut records = records.flat_map(|persist| (self.service.kind.records_of)(&**persist));
         let place = self.crash.as_ref();
         place.is_some_and(|place| records.any(|record| place.matches(record)))
     }
@@ -160,8 +185,8 @@ impl MachineHost {
     pub(super) async fn crash_now(&self, crash: PendingCrash) -> ! {
         self.writer.halt();
         let drained = async {
-            if let Some(last) = crash.last {
-                last.drained().await;
+            if let Some(last_response) = crash.last_response {
+                last_response.drained().await;
             }
             self.peers.drained().await;
         };
@@ -173,8 +198,12 @@ impl MachineHost {
         process::crash(&mark)
     }
 
-    /// Takes the next outputs from the gate, in order, and returns them once their trace has
-    /// reached the kernel. A node with a requested crash takes them one at a time.
+    /// Takes the next outputs from the gate, in order, and records them in the trace. The trace is
+    /// flushed before they are returned. Otherwise, a kill could leave a message that a peer has
+    /// received, but that no trace shows as sent.
+    ///
+    /// While a crash is requested, this takes one output at a time, so that the node can stop
+    /// between any two.
     fn release_outputs(&mut self) -> Result<Vec<ReleasedOutput<Outgoing>>, NodeError> {
         let count_max = if self.crash.is_some() { 1 } else { usize::MAX };
         let leaving = std::iter::from_fn(|| self.gate.pop()).take(count_max);
@@ -182,6 +211,7 @@ impl MachineHost {
         if leaving.is_empty() {
             return Ok(leaving);
         }
+        // A seeded bug of the runtime, which tests that the check of traces notices it.
         if self.mutant == Some(Mutant::OutputsReordered) {
             leaving.reverse();
         }
@@ -191,6 +221,8 @@ impl MachineHost {
         Ok(leaving)
     }
 
+    /// Queues a message for a peer. If the protocol assumes reliable links, the message goes
+    /// through `self.reliable`, which numbers it, and resends it until it is acknowledged.
     fn send(&mut self, to: NodeId, message: &dyn AnyValue, session: Option<u64>) {
         let Some(links) = &mut self.reliable else {
             return self.send_frame(to, message.write(framing::open()), session);
@@ -211,7 +243,8 @@ impl MachineHost {
         }
     }
 
-    /// Seals a frame, which must begin with [`framing::open`], and queues it for a peer.
+    /// Completes the header of an encoded message, and queues it for a peer. Here, `frame` is that
+    /// message with room for the header, from [`framing::open`].
     fn send_frame(&self, to: NodeId, frame: postcard::Result<Vec<u8>>, session: Option<u64>) {
         match frame.map_err(FrameError::from).and_then(framing::seal) {
             Ok(frame) => self.peers.send(to, session, frame),
@@ -230,12 +263,12 @@ impl MachineHost {
         };
         let outbox = Arc::clone(&origin.outbox);
         let fields = match &outcome {
-            Outcome::Ok(response) => (self.served.common_fields)(&**response),
+            Outcome::Ok(response) => (self.service.common_fields)(&**response),
             _ => Body::new(),
         };
         let result = match outcome {
-            Outcome::Ok(response) => (self.served.reply)(&origin.kind, response),
-            Outcome::Never(why) => Err((self.served.refusal)(why)),
+            Outcome::Ok(response) => (self.service.reply)(&origin.kind, response),
+            Outcome::Never(why) => Err((self.service.refusal)(why)),
             Outcome::Unknown(why) => Err(Refusal::new(Code::CRASH, why)),
             Outcome::Redirect(leader) => Err(Refusal::redirect(leader)),
         };

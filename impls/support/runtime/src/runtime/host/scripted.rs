@@ -105,7 +105,7 @@ impl MachineHost {
                 disk: hash_of(disk.durable()),
                 left: self.captured.replace(Vec::new()).unwrap_or_default(),
             };
-            let is_ahead = self.choices.was_open;
+            let is_ahead = self.choices.has_run_out;
             let done = ScriptedReply { result, is_ahead };
             let mut line = serde_json::to_vec(&done).map_err(io::Error::from)?;
             line.push(b'\n');
@@ -130,7 +130,7 @@ impl MachineHost {
         match event {
             Event::Start | Event::Tick | Event::Halt => {}
             Event::Message { from, .. } => {
-                let message = (self.served.kind.read_message)(message).map_err(unknown)?;
+                let message = (self.service.kind.read_message)(message).map_err(unknown)?;
                 self.step(DynInput::Message { from, message });
             }
             Event::Link { peer, up } => {
@@ -145,7 +145,7 @@ impl MachineHost {
                 self.step(DynInput::Timer(set.ok_or_else(unset)?));
             }
             Event::Request { id, request } => {
-                let (id, request) = (RequestId(id), (self.served.kind.read_request)(&request));
+                let (id, request) = (RequestId(id), (self.service.kind.read_request)(&request));
                 let request = request.map_err(unknown)?;
                 self.step(DynInput::Request { id, request });
             }
@@ -204,7 +204,7 @@ impl MachineHost {
             Outgoing::Send { to, message, .. } => {
                 // The model knows a message as its receiver decodes it.
                 let bytes = message.write(Vec::new()).expect("a message can be written");
-                let read = (self.served.kind.read_message)(&bytes).expect("and read again");
+                let read = (self.service.kind.read_message)(&bytes).expect("and read again");
                 let id = message_to(*to, &*read);
                 (id, format!("{read:?}"), Some((*to, bytes)))
             }

@@ -1,8 +1,25 @@
-//! Reads a data folder without changing it: at a start, and for a checkpoint.
+//! Reads a server's data folder without changing it, and rebuilds the durable state from it. That
+//! happens at a start, and to write a checkpoint.
 //!
-//! A *frame* is a batch of records with a checksum and a sequence number. A *generation* is the
-//! number in a file's name. *Bulk data* is kept in a side file, where it may be damaged. The
-//! *incarnation* counts the node's starts. *Layout 1* is the file format of earlier releases.
+//! The number in a file's name is its *generation*. This folder was left by a crash during a
+//! checkpoint:
+//!
+//! ```text
+//!   checkpoint-0007  bulk-0007   the state so far; read first
+//!   journal-0008     bulk-0008   records since then; closed when the new checkpoint began
+//!                    bulk-0009   stale: its checkpoint-0009 was never completed
+//!   journal-0010     bulk-0010   the current records; only this one may end in a torn write
+//!   incarnation                  the number of the node's starts
+//! ```
+//!
+//! A journal is a series of *frames*: batches of records, each with a checksum and a sequence
+//! number. Data that a node can afford to lose is kept in the `bulk` file of the same generation,
+//! and a record has only its position. serde cannot pass that file to the decoder of a record. So
+//! `read_bulk` puts it into a thread-local variable while its closure runs, and `bulk_position`
+//! says how far the decoding has read in it.
+//!
+//! In *layout 1*, the format of earlier releases, a checkpoint and the journal after it have the
+//! same generation.
 
 use std::path::Path;
 
@@ -18,7 +35,8 @@ use crate::untyped::DynDurable;
 /// The result of reading the newest checkpoint and the journals after it.
 #[derive(Default)]
 pub(super) struct FolderScan {
-    /// The length of the checkpoint. Like `journals_length`, it includes the bulk data.
+    /// The length of the checkpoint, and below that of all journals, in bytes and with their bulk
+    /// data. From these, the node decides when its next checkpoint is due.
     pub(super) checkpoint_length: u64,
     pub(super) journals_length: u64,
     /// The number of the next frame.
@@ -40,29 +58,31 @@ pub(super) struct JournalEnd {
     pub(super) bulk_length: u64,
 }
 
-/// Reads the files of a listing into an empty state.
+/// Reads the newest checkpoint and the journals after it into `durable`, which must be empty.
 pub(super) fn read_folder(
     folder: &DataFolder,
     listing: &FolderListing,
-    memory: &mut dyn DynDurable,
+    durable: &mut dyn DynDurable,
 ) -> Result<FolderScan, JournalError> {
     let mut scan = FolderScan {
         sequence: 1,
         ..FolderScan::default()
     };
 
-    let first = listing.newest_checkpoint();
+    let checkpoint = listing.newest_checkpoint();
     let mut checkpoint_bulk = 0;
-    if first > 0 {
-        let bulk = SideFile::read(folder, listing, first)?;
-        checkpoint_bulk = read_bulk(bulk, || read_checkpoint(folder, first, memory, &mut scan))?;
+    // Generation 0 means that there is no checkpoint yet.
+    if checkpoint > 0 {
+        let bulk = SideFile::read(folder, listing, checkpoint)?;
+        checkpoint_bulk = read_bulk(bulk, || {
+            read_checkpoint(folder, checkpoint, durable, &mut scan)
+        })?;
     }
 
     let journals = listing.current_journals();
     let Some(&last) = journals.last() else {
-        // Name the journal that should follow. Only in layout 1 does it share the checkpoint's
-        // number.
-        let path = folder.path(&file_name(JOURNAL, first + 1));
+        // For the error, name the journal that the current layout would have.
+        let path = folder.path(&file_name(JOURNAL, checkpoint + 1));
         return Err(JournalError::damaged(
             &path,
             0,
@@ -72,7 +92,9 @@ pub(super) fn read_folder(
     for generation in journals {
         let bulk = SideFile::read(folder, listing, generation)?;
         let bulk_length = bulk.len() as u64;
-        let end = read_bulk(bulk, || read_journal(folder, generation, memory, &mut scan))?;
+        let end = read_bulk(bulk, || {
+            read_journal(folder, generation, durable, &mut scan)
+        })?;
         // Only the last journal can have been interrupted by a crash.
         if generation != last && end.torn_bytes > 0 {
             let path = folder.path(&file_name(JOURNAL, generation));
@@ -82,7 +104,7 @@ pub(super) fn read_folder(
 
         // In layout 1, a checkpoint shares its bulk file with its journal, so count those bytes
         // once.
-        let shared = if generation == first {
+        let shared = if generation == checkpoint {
             checkpoint_bulk
         } else {
             0
@@ -93,16 +115,16 @@ pub(super) fn read_folder(
     Ok(scan)
 }
 
-/// Reads a checkpoint into `memory`. Returns the length of its bulk data.
+/// Reads a checkpoint into `durable`. Returns the length of its bulk data.
 fn read_checkpoint(
     folder: &DataFolder,
     generation: u64,
-    memory: &mut dyn DynDurable,
+    durable: &mut dyn DynDurable,
     scan: &mut FolderScan,
 ) -> Result<u64, JournalError> {
     let file = folder.read_checked(CHECKPOINT, &file_name(CHECKPOINT, generation))?;
     // This fails if the content is in an unknown format.
-    let known = memory.read_durable(file.only_frame()?);
+    let known = durable.read_durable(file.only_frame()?);
     known.map_err(|error| undecodable(&file.path, file.start, &error))?;
 
     // The number in a checkpoint's header is the sequence number of the next frame.
@@ -111,11 +133,11 @@ fn read_checkpoint(
     Ok(bulk_position())
 }
 
-/// Applies the frames of one journal file to `memory`, up to its end or a torn write.
+/// Applies the frames of one journal file to `durable`, up to its end or a torn write.
 fn read_journal(
     folder: &DataFolder,
     generation: u64,
-    memory: &mut dyn DynDurable,
+    durable: &mut dyn DynDurable,
     scan: &mut FolderScan,
 ) -> Result<JournalEnd, JournalError> {
     let file = folder.read_checked(JOURNAL, &file_name(JOURNAL, generation))?;
@@ -126,15 +148,15 @@ fn read_journal(
         return Err(file.damaged(&why));
     }
 
-    let (mut last, mut at) = (file.start, file.start);
+    let (mut last_frame_at, mut at) = (file.start, file.start);
     loop {
         match frames::read_at(&file.bytes, at, scan.sequence) {
             FrameRead::Frame { payload, end } => {
-                let known = memory.read_persists(payload);
+                let known = durable.read_persists(payload);
                 known.map_err(|error| undecodable(&file.path, at, &error))?;
                 scan.sequence += 1;
                 scan.frames += 1;
-                (last, at) = (at, end);
+                (last_frame_at, at) = (at, end);
             }
             FrameRead::End | FrameRead::Torn => break,
             FrameRead::Damaged(why) => return Err(JournalError::damaged(&file.path, at, &why)),
@@ -146,7 +168,7 @@ fn read_journal(
         generation,
         end: at as u64,
         torn_bytes: (file.bytes.len() - at) as u64,
-        last_frame: file.bytes[last..at].to_vec(),
+        last_frame: file.bytes[last_frame_at..at].to_vec(),
         bulk_length: 0,
     })
 }
@@ -162,25 +184,25 @@ pub(super) struct FolderListing {
 }
 
 impl FolderListing {
-    /// Lists the folder. A folder with unknown files is not a data folder, and must not be changed;
-    /// the error then calls it `path`.
+    /// Lists the folder. Fails if it has an unknown file, because it is then not a data folder, and
+    /// must not be changed. `path` is the folder's name for that error.
     pub(super) fn list(folder: &DataFolder, path: &Path) -> Result<Self, JournalError> {
         let mut found = FolderListing::default();
         for name in folder.names()? {
-            let whole = name.strip_suffix(TEMPORARY).unwrap_or(&name);
+            let final_name = name.strip_suffix(TEMPORARY).unwrap_or(&name);
             let numbered = [JOURNAL, CHECKPOINT, BULK].into_iter().find_map(|kind| {
-                let number = whole.strip_prefix(kind)?.strip_prefix('-')?;
+                let number = final_name.strip_prefix(kind)?.strip_prefix('-')?;
                 Some((kind, number.parse().ok()?))
             });
             match numbered {
-                None if ![INCARNATION, MEMBERS, FOLDERS, SETTINGS].contains(&whole) => {
+                None if ![INCARNATION, MEMBERS, FOLDERS, SETTINGS].contains(&final_name) => {
                     let file = folder.path(&name);
                     let found = format!("`{}`, which is not a file of a node", file.display());
                     return Err(JournalError::foreign(path, found));
                 }
-                _ if whole != name => found.temporary.push(name),
+                _ if final_name != name => found.temporary.push(name),
                 Some(numbered) => found.numbered.push(numbered),
-                None => found.has_incarnation |= whole == INCARNATION,
+                None => found.has_incarnation |= final_name == INCARNATION,
             }
         }
         Ok(found)
@@ -202,8 +224,8 @@ impl FolderListing {
 
     /// Returns the numbers of the journals from the newest checkpoint on, in order.
     fn current_journals(&self) -> Vec<u64> {
-        let first = self.newest_checkpoint();
-        let mut current = Vec::from_iter(self.generations(JOURNAL).filter(|it| *it >= first));
+        let checkpoint = self.newest_checkpoint();
+        let mut current = Vec::from_iter(self.generations(JOURNAL).filter(|it| *it >= checkpoint));
         current.sort_unstable();
         current
     }
@@ -217,10 +239,11 @@ impl FolderListing {
     /// Returns the files that a checkpoint has replaced, and those of a checkpoint that was never
     /// completed.
     pub(super) fn stale_files(&self) -> impl Iterator<Item = String> {
-        let first = self.newest_checkpoint();
-        // A later number without a journal belongs to an unfinished checkpoint.
+        let checkpoint = self.newest_checkpoint();
+        // A checkpoint writes its bulk file first, and its own file last. So a later generation
+        // without a journal is the bulk file of a checkpoint that was never completed.
         let is_stale = move |generation: u64| {
-            generation < first || (generation > first && !self.has(JOURNAL, generation))
+            generation < checkpoint || (generation > checkpoint && !self.has(JOURNAL, generation))
         };
         let stale = self.numbered.iter().filter(move |file| is_stale(file.1));
         let named = stale.map(|(kind, generation)| file_name(kind, *generation));
@@ -235,6 +258,7 @@ impl FolderListing {
             return Ok(None);
         }
         let file = folder.read_checked(INCARNATION, INCARNATION)?;
+        // The file is only a header, whose number is the incarnation.
         match file.start == file.bytes.len() {
             true => Ok(Some(file.number)),
             false => Err(file.damaged("it has more bytes than were written")),

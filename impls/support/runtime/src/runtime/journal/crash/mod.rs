@@ -1,5 +1,24 @@
 //! Tests the journal on a simulated disk that loses unsynced data: every crash of small scripts,
-//! and random crashes of longer ones. A *script* is a list of commits, checkpoints and restarts.
+//! and random crashes of longer ones.
+//!
+//! A *persist* is a list of records that must reach the disk together. The records here edit a list
+//! of numbers. A *script* is a list of these steps:
+//!
+//! - `Commit`: one group commit of several persists, so a list of lists of records.
+//! - `Checkpoint`: replaces the journal with a checkpoint.
+//! - `CheckpointAround`: the same, with a group commit while the checkpoint is under way.
+//! - `Restart`: ends the process, and starts it again.
+//!
+//! After any crash, the journal must keep three guarantees. A broken one is reported with these
+//! words:
+//!
+//! | guarantee | report |
+//! |---|---|
+//! | The node can start again. | "the node does not go on", with the error |
+//! | It finds a prefix of its persists, with all that were reported as durable. | "none of the prefixes" |
+//! | Its count of starts is higher than any that other nodes have seen. | an earlier one "has spoken" |
+//!
+//! The files of this module:
 //!
 //! | file | holds |
 //! |---|---|
@@ -21,11 +40,13 @@ use self::machine::Record;
 use crate::Bulk;
 use crate::runtime::Mutant;
 
+/// Returns a persist that appends these numbers.
 fn push(entries: impl IntoIterator<Item = u64>) -> Vec<Record> {
     entries.into_iter().map(Record::Push).collect()
 }
 
-/// A persist longer than a sector.
+/// Returns a persist that is longer than a sector of 512 bytes, so that a crash can tear it. Small
+/// numbers are encoded in one byte, so the offset makes each of the 150 take six.
 fn long(first: u64) -> Vec<Record> {
     vec![Record::Install(
         (first..first + 150).map(|n| n + (1 << 40)).collect(),
@@ -34,11 +55,11 @@ fn long(first: u64) -> Vec<Record> {
 
 /// Checks that the journal keeps its guarantees after every crash of the script.
 fn assert_every_crash_recovers(script: &[Step]) {
-    // `None` selects the journal without a seeded bug. `looked` counts the explored crashes.
-    let looked = Explorer::of(None).crashes(script);
-    let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
-    println!("{looked:?}");
-    assert!(looked.crashes > 20, "{looked:?}");
+    // `None` selects the journal without a seeded bug.
+    let explored = Explorer::of(None).crashes(script);
+    let explored = explored.unwrap_or_else(|broken| panic!("{}", broken.0));
+    println!("{explored:?}");
+    assert!(explored.crashes > 20, "{explored:?}");
 }
 
 #[test]
@@ -68,10 +89,10 @@ fn a_snapshot_installed_in_the_place_of_entries() {
 
 /// Checks the same guarantees with each disk operation failing in turn.
 fn assert_every_failure_recovers(script: &[Step]) {
-    let looked = Explorer::of(None).failures(script);
-    let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
-    println!("{looked:?}");
-    assert!(looked.crashes > 20, "{looked:?}");
+    let explored = Explorer::of(None).failures(script);
+    let explored = explored.unwrap_or_else(|broken| panic!("{}", broken.0));
+    println!("{explored:?}");
+    assert!(explored.crashes > 20, "{explored:?}");
 }
 
 #[test]
@@ -115,6 +136,7 @@ fn a_sync_that_is_tried_again_is_noticed() {
 #[test]
 fn a_torn_tail_that_is_kept_is_noticed() {
     let why = refutation(Mutant::TornTailKept);
+    // The next start cannot read the journal.
     assert!(why.contains("the node does not go on: read"), "{why}");
 }
 
@@ -130,6 +152,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn bulk_data_next_to_the_journal() {
+        // A `Beside` record has bytes that are stored in a file next to the journal.
         let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
         assert_every_crash_recovers(&[
             Step::Commit(vec![beside(1, 600), push([1])]),
