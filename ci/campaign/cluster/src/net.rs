@@ -9,8 +9,13 @@
 //! | that accept any port | two free ports for each | proxies |
 //! | with fixed ports | a loopback address for each | proxies, or the router |
 //!
-//! A proxy forwards the TCP connections from one node to another. The router is a set of proxies
-//! that read the traffic as messages, one per line, and log them in a journal.
+//! A proxy forwards the TCP connections from one node to another. Each node is told to reach a peer
+//! at the proxy for that pair, so a fault can cut one link alone. With fixed ports, n2 listens on
+//! 127.C.0.2, and n1 reaches it through a proxy on 127.C.1.2, where C belongs to this cluster. The
+//! router is a set of proxies that read the traffic as messages, one per line, and log them in a
+//! journal.
+//!
+//! `publish_names` then makes host names such as `n1` resolve to the nodes' addresses.
 
 #[cfg(target_os = "linux")]
 mod switched;
@@ -120,6 +125,7 @@ pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Res
     if is_inside() {
         return switched::set_up(system, layout);
     }
+    // A system without fixed ports accepts any.
     match ports {
         [] => link_ports(layout).await,
         ports => link_addresses(ports, layout).await,
@@ -200,7 +206,8 @@ pub struct NodeLayout<'a> {
     /// True if other clusters open the same disks. Nodes may store each other's addresses, so those
     /// clusters need the same addresses.
     shares_disks: bool,
-    /// True if tests see the bind mounts of containers. That needs disks that stay in place.
+    /// True if the user's tests, on the host, see the folders that containers have as bind mounts.
+    /// That needs disks that stay in place, so it is false for `crashes`.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     has_host_view: bool,
 }

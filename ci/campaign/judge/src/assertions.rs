@@ -86,8 +86,9 @@ fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) ->
 /// Returns the reason why a part of a log was not read. The message says that `sought` may have
 /// been missed.
 pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
-    // Allow one gap for each restart. A node may begin its log again at each start, and its old
-    // lines were read while it was down.
+    // `log_gaps` counts the gaps of each kind in each file. An unreadable file always counts. Of
+    // the other kinds, allow one gap for each restart. A node may begin its log again at each
+    // start, and its old lines were read while it was down.
     let mut gaps = record.findings.log_gaps.iter();
     let ((node, file, gap), _) = gaps.find(|((node, _, gap), count)| {
         matches!(gap, LogGap::Unreadable(_)) || **count > restarts_max(record, *node)
@@ -144,7 +145,8 @@ fn restarts_max(record: &RunRecord, node: Node) -> u64 {
         .sum()
 }
 
-/// Summarises the results, as in `7 assertions: 1 not met, 2 met, 4 held`.
+/// Summarises the results, as in `7 assertions: 1 not met, 2 met, 4 held`. The reports must be
+/// sorted by their results, as `findings.reports()` returns them.
 fn count_results(sorted: &[&AssertionReport], noun: &str) -> String {
     if sorted.is_empty() {
         return format!("no {noun} could be read");
@@ -160,6 +162,7 @@ fn count_results(sorted: &[&AssertionReport], noun: &str) -> String {
     )
 }
 
+/// Builds the invalid verdict for a failed assertion. `about` is the summary of all results.
 fn violation(
     checker: &'static str,
     about: String,
@@ -214,6 +217,7 @@ fn describe_failure(failure: &AssertionFailure, at: Duration) -> Failure {
     FailureKind::AssertionFailed(message.clone()).because(text)
 }
 
+/// Returns the lines that the terminal shows below the sentence about a failure.
 fn evidence(failure: &AssertionFailure) -> Vec<String> {
     let event = &failure.event;
     let mut lines = Vec::new();

@@ -12,9 +12,10 @@
 //! | `Incomplete` | the control could not be finished | invalid | unknown |
 //! | `Deadlocked` | it hung too, even after its clients had stopped | invalid | |
 //!
-//! An outage has broken a limit that the system must keep, so only evidence against the load
-//! excuses it. A deadlock is no such evidence, because an overloaded server recovers without
-//! clients.
+//! In an outage, the system has broken its limit on the time to recover. That stands as a violation
+//! unless the control shows that the load alone causes it, so an unfinished control changes
+//! nothing. A deadlock is no excuse either, because a server that is only overloaded recovers once
+//! its clients stop.
 //!
 //! A run that had no fault needs no fresh system, and only stops its own clients. The outcome is
 //! then `CameBack`, which counts like `Failed`, or `StayedHung`, which counts like `Deadlocked`.

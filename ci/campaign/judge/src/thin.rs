@@ -1,6 +1,7 @@
 //! Finds the reasons why a run tested too little: nothing took effect under faults, a node only
-//! returned errors, or the cluster was down most of the time. The run has already extended its load
-//! for these reasons, and more time did not help.
+//! returned errors, or the cluster was down most of the time. Any such reason keeps the run from
+//! being valid: its check `activity` is then unknown. The run has already extended its load for
+//! these reasons, and more time did not help.
 
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::node_name;
@@ -20,10 +21,12 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (course, meter) = (&record.course, &record.clients.meter);
     let mut reasons = Vec::new();
 
-    // Some operation must succeed under a fault, with three exceptions. The user's tests have a
-    // check of their own for that. A soak may write the faults of a run itself, which are then
-    // short and late by design, and it has other runs. The scenarios of a campaign file say
-    // themselves what must succeed.
+    // Some operation must succeed under a fault, with three exceptions:
+    //
+    // - The user's tests are the only clients. They have a check of their own for this.
+    // - A soak has written the run's faults, to hit a trigger point. Such faults are short and late
+    //   by design, and other runs of the soak test the operations under faults.
+    // - The scenarios come from a campaign file. Their steps say what must succeed.
     let has_only_tests = plan.load.workload.has_only_tests();
     let is_written_by_soak = plan.series.is_steered();
     let has_file_scenarios = plan.faults.playlist.is_some();
@@ -57,11 +60,13 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
 /// Returns whether an operation could have taken effect under a fault, and none did.
 pub fn lacks_success_under_faults(system: &SystemPlan, record: &RunRecord) -> bool {
     let (exposure, faults) = (&record.clients.exposure, &record.course.faults);
-    // The faults that left the system able to serve. One success under any fault clears this list.
+    // The faults during which an operation could have succeeded. The list is empty if there was no
+    // such fault, and also if an operation did succeed during any fault.
     let missed_chances = untested::untested_faults(system, exposure, faults);
     !missed_chances.is_empty()
 }
 
+/// Describes the nodes that have responded only with errors, except followers.
 fn nodes_that_only_fail(
     info: &SystemInfo,
     workload: &WorkloadInfo,

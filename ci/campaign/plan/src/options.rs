@@ -325,7 +325,12 @@ impl UserOptions {
     }
 
     /// Parses a campaign file that lies in `folder`. Reads the text several times, so that each
-    /// mistake is reported with its position.
+    /// mistake is reported with its position:
+    ///
+    /// 1. Check the version, and the names of the keys.
+    /// 2. Find the system, whose manifest may define further kinds of fault.
+    /// 3. Read all options, and check their values.
+    /// 4. Resolve the paths among them.
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
 
@@ -417,6 +422,7 @@ impl UserOptions {
                 continue;
             }
 
+            // Write a number, or a list of numbers, as it would be typed. Skip all other values.
             let number = match (fields.get(&**name.get_ref()), value.get_ref().as_float()) {
                 (Some(Json::Number(number)), _) => number.to_string(),
                 (Some(Json::Array(list)), _) if list.first().is_some_and(Json::is_number) => {
@@ -429,6 +435,7 @@ impl UserOptions {
 
             let flag = format!("--{name}={number}");
             let parsed = flags.clone().try_get_matches_from([flag]);
+            // The source of clap's error is the message of the flag's own parser.
             if let Some(why) = parsed.as_ref().err().and_then(Error::source) {
                 return Err(TomlError {
                     what: format!("`{name}`: {why}"),
@@ -478,7 +485,8 @@ impl UserOptions {
         self.or(file)
     }
 
-    /// Returns these options, with those of `other` for missing ones.
+    /// Returns these options, with those of `other` for missing ones. An empty list counts as
+    /// missing. Only the scenarios of both are joined.
     fn or(self, other: UserOptions) -> UserOptions {
         UserOptions {
             version: self.version.or(other.version),

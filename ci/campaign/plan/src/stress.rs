@@ -67,13 +67,14 @@ impl Plan {
     /// scenarios.
     pub(crate) fn with_stress(mut self, options: &UserOptions) -> Plan {
         let system = &mut self.system;
+        // Unlike `has_steps`, `has_scripts` is true only with the built-in scenarios.
         let is_default_run = self.faults.is_default && self.faults.has_scripts();
         if !system.info.conventions.is_main_protocol || !is_default_run {
             return self;
         }
 
-        // `lacking` returns the reason why this host cannot inject a fault. Disk faults do not
-        // depend on the nodes' programs, so it gets none.
+        // `lacking` returns the reason why this host cannot inject a fault. Its argument lists the
+        // nodes' programs, which do not matter for disk faults.
         let can_intercept_syncs = FaultKind::PowerLoss.lacking(&[]).is_none();
         if can_intercept_syncs {
             self.faults.kinds.0.push(FaultKind::PowerLoss);

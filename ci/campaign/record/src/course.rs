@@ -8,6 +8,9 @@
 //!    removed.
 //! 4. The final reads of every key, and the comparison of the replicas.
 //!
+//! If the verdict depends on it, a control run without faults follows. A run can also end early, in
+//! any phase: `has_ended_early` lists the causes.
+//!
 //! Points in time count from the beginning of the history.
 
 use std::collections::BTreeSet;
@@ -61,6 +64,7 @@ pub struct Course {
     pub violation_seen: Option<Duration>,
     /// True if a violation ended the rounds.
     pub has_failed_round: bool,
+    /// The reads between the rounds, which look for lost writes.
     pub read_backs: Vec<ReadBack>,
     /// The last time at which the system had recovered from a round.
     pub last_recovery: Duration,
@@ -76,6 +80,7 @@ pub struct Course {
     pub orders: Option<UserOrders>,
 
     // The heal.
+    /// The outcome of removing all faults, with each one that could not be removed.
     pub healing: Healing,
     /// The nodes that were restarted, but neither become ready nor make progress. `healing` has an
     /// entry for each.
@@ -101,9 +106,9 @@ pub struct Course {
     /// A user's protocol can have properties that must come true by the end of a run. They are
     /// checked on the nodes' recorded steps. True if all of them came true.
     pub has_met_ends: bool,
-    /// The phases whose wait was extended, to make up for time that an overloaded host took from
-    /// the nodes, and in which the extra time changed nothing. Overload is then no excuse for a
-    /// missed deadline there.
+    /// An overloaded host takes time from the nodes, and the run makes up for that by waiting
+    /// longer. These are the phases in which the extra time changed nothing. Overload is then no
+    /// excuse for a missed deadline there.
     pub made_up_waits: Vec<Phase>,
 
     // The control run, if the verdict depends on one. It repeats the clients' work (the
@@ -117,6 +122,7 @@ pub struct Course {
     pub flood: Option<String>,
     /// True if a violation, or a mistake in the user's model, stopped the run.
     pub stopped: bool,
+    /// True if Ctrl-C or the deadline of `--for` ended the run.
     pub interrupted: bool,
     /// True if the interruption was the deadline of `--for`, and not Ctrl-C.
     pub is_out_of_time: bool,
@@ -150,8 +156,8 @@ impl Course {
             && !self.has_failed_round
     }
 
-    /// Returns how long the run has already waited in vain for this symptom to end, after a
-    /// scenario.
+    /// Returns the length of the `breakdown` if it had this symptom, and otherwise zero. The run
+    /// has already waited that long for the symptom to end.
     pub fn time_waited_with(&self, symptom: &Symptom) -> Duration {
         // A lapse in which no node served at all also counts as `NoService`.
         let is_total_lapse =
@@ -223,7 +229,8 @@ pub enum Symptom {
     MissingWrites,
     DivergedReplicas,
     /// Writes stalled at the remaining nodes, although the contract's `serves-without` promises
-    /// service without the missing ones. The next round, `minority-down`, repeats that fault.
+    /// service without the missing ones. The scenario `minority-down` then repeats that fault,
+    /// and the run is invalid if the cluster fails again.
     NoFailover,
 }
 
@@ -280,7 +287,8 @@ pub enum Settlement {
 pub struct UserOrders {
     /// The time of the run in which the system was up.
     pub time: Range<Duration>,
-    /// The ids of the faults that need no effect.
+    /// The ids of the faults with `--optional`. Any other fault makes the verdict unknown if it has
+    /// no effect.
     pub optional_faults: BTreeSet<u64>,
     /// The failures of the user's tests, in their own words.
     pub failures: Vec<String>,
@@ -338,8 +346,8 @@ pub struct MissedReads {
     pub why: Option<String>,
     /// True if the last error was a refusal, which is fine if other nodes serve.
     pub refused: bool,
-    /// True if nearly all the time was spent waiting. It is then unknown whether the node refuses
-    /// or hangs, since a client can report both as a failure.
+    /// True if the failures took so long that they may be timeouts. A client can report a timeout
+    /// and a refusal in the same way, so it is then unknown whether the node hangs or refuses.
     pub slow: bool,
     /// True if the node served clients earlier.
     pub served: bool,

@@ -3,9 +3,12 @@
 //!
 //! | the nodes | valid | invalid | unknown |
 //! |---|---|---|---|
-//! | report a position in their log and a *digest*, a hash of their state | `Equal` | `Different`, usually `Behind` | `Apart` |
+//! | report a position in their log and a *digest*, a hash of their state | `Equal` | `Different`, `Behind` | `Apart` |
 //! | are read by clients | `Agree` | `Disagree` | |
 //! | print their state with the manifest's `digest` command | `Agree` | `StatesDiffer` | `NotCompared` |
+//!
+//! `Behind` becomes unknown if a fault is still in place, or if the cluster does not serve again.
+//! The node may then be waiting for a leader, or for a node that is gone.
 
 use std::path::PathBuf;
 
@@ -20,6 +23,7 @@ pub struct Replica {
     pub digest: u64,
 }
 
+/// A replica that does not catch up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaLag {
     /// The replica that stays behind.
@@ -44,6 +48,7 @@ pub struct StateDifference {
     pub still_ms: u64,
 }
 
+/// The outcome of the comparison, in whichever of the three ways it was made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Digests {
     /// The run ended before the comparison.
@@ -60,7 +65,7 @@ pub enum Digests {
     Disagree(String),
     /// Different digests at the same position.
     Different(Replica, Replica),
-    /// A node made no progress while others did.
+    /// A node has stayed at the same position for a long time, while others advanced.
     Behind(ReplicaLag),
     /// The replicas did not reach the same position, so their digests cannot be compared. The
     /// number counts the nodes that did not report.

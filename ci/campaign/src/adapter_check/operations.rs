@@ -38,9 +38,9 @@ struct OperationTally {
 impl OperationTally {
     /// Returns whether the check has passed after `count` operations.
     fn is_complete(&self, count: usize, run: &RunState) -> bool {
-        // A user's model defines kinds of operation that are not `missing` until a client sends
-        // them. Go on in the hope of seeing them all. But clients need not send each, so
-        // `OPERATIONS_MAX` is enough too.
+        // The clients need not use every operation that a user's model defines. So only those that
+        // they have sent are `missing`. Keep going until all have succeeded, but accept fewer once
+        // `OPERATIONS_MAX` is reached.
         let kinds_in_users_model = run.entry.own.map_or(0, |own| own.operations().len());
         let has_seen_all_kinds = self.succeeded.len() >= kinds_in_users_model;
         let is_enough = (count >= OPERATIONS_MIN && has_seen_all_kinds) || count == OPERATIONS_MAX;
@@ -152,8 +152,9 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
             Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
             // The client's process may still be waiting, so a new one takes over.
             Completion::Info(_) => clients[index] = run.client(index),
-            // A follower may refuse everything, so this client moves on to the next node. The
-            // client that is at the leader already is not enough, because its worker may only read.
+            // A follower may refuse everything, so this client moves on to the next node. Leaving
+            // the work to the leader's own client would not do: its worker may be one that only
+            // reads.
             Completion::Fail(_) if may_be_follower(run, client.node()) => {
                 // Nodes count from 1, and indices from 0.
                 let next_node_index = usize::from(client.node());
@@ -173,6 +174,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
     )
 }
 
+/// Returns whether a node has never served an operation, or its latest responses are a follower's.
 fn may_be_follower(run: &RunState, node: Node) -> bool {
     let meter = run.meter();
     let has_served = meter
@@ -206,6 +208,7 @@ fn find_unwritten(written: &BTreeSet<Value>, read: &Value) -> Option<Value> {
     }
 }
 
+/// Adds the values in an argument to `written`, also those inside lists.
 fn collect_values(written: &mut BTreeSet<Value>, asked: &Value) {
     match asked {
         Value::List(all) => all.iter().for_each(|one| collect_values(written, one)),

@@ -74,7 +74,8 @@ impl RecordedRun {
 
         // The trial waits for the nodes this many times as long as the slowest restart so far. If
         // the crash came before the cluster had ever served, nothing was acknowledged yet. A
-        // timeout may then be excused, so a shorter wait is enough.
+        // node that does not start is then usually no violation, so a wait that is too short causes
+        // little harm.
         let wait_factor = if scenario.is_in_first_start(&self.recording) {
             FIRST_START_WAIT_FACTOR
         } else {

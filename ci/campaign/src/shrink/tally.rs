@@ -2,9 +2,9 @@
 //! reliable test.
 //!
 //! A *plan* is a campaign with all its options resolved, and a *script* is the steps of one of its
-//! scenarios. The *test* is the plan that `shrink` saves, which should fail until the bug is fixed.
-//! If the bug showed in one round of five, for example, the test needs at least 21 rounds to fail
-//! 99 times in 100.
+//! scenarios. A `Playlist` lists the scripts to run, each with its number of rounds. The *test* is
+//! the plan that `shrink` saves, which should fail until the bug is fixed. If the bug showed in one
+//! round of five, for example, the test needs at least 21 rounds to fail 99 times in 100.
 //!
 //! A round *meets its waits* if no `await` step runs out of time. The rate of failures is measured
 //! against the number of such rounds.
@@ -55,12 +55,14 @@ pub struct RunTally {
 }
 
 impl RunTally {
+    /// Returns the average time of rounds for each failure.
     pub fn time_to_fail(self) -> Duration {
         self.time / self.fails.max(1)
     }
 
-    /// Returns whether at most a third of the rounds missed a wait. Otherwise the script would
-    /// often be given up once the bug is fixed.
+    /// Returns whether at most a third of the rounds missed a wait. A run gives a script up if too
+    /// many of its rounds miss a wait. With a higher share, the test could end that way once the
+    /// bug is fixed, instead of passing.
     pub fn meets_its_waits(self) -> bool {
         2 * self.missed_rounds <= self.rounds
     }
@@ -79,6 +81,8 @@ impl RunTally {
         self.runs_needed(test).unwrap_or(1) * (overhead + repeats * rounds * each)
     }
 
+    /// Returns the failures, and the rounds in which they occurred. A failure need not come in a
+    /// round that was counted, so there are at least as many rounds as failures.
     pub fn rate(self) -> RoundRate {
         RoundRate {
             fails: self.fails,
@@ -108,7 +112,7 @@ impl RunTally {
         tries_needed(self.fails, self.rate().rounds).max(fewest)
     }
 
-    /// Returns the plan with enough rounds for a reliable test, in place of its time.
+    /// Returns the plan as a reliable test, which runs for a number of rounds instead of a time.
     pub fn make_test(self, plan: &Plan) -> Plan {
         let mut playlist = Playlist::new(scripts_of(plan).to_vec());
         // Save the measured rate. It also tells `replay` that these rounds are enough.
@@ -139,8 +143,10 @@ impl RunTally {
 }
 
 /// Returns the number of tries after which the chance to miss the failure is below `MISS_CHANCE`.
-/// Few tries leave a rate uncertain. Laplace's rule of succession allows for that: each try that
-/// passes makes the next pass more likely.
+///
+/// Few tries leave a rate uncertain, so this uses Laplace's rule of succession: after `f` failures
+/// in `n` tries, the next try fails with a chance of (f + 1) / (n + 2). Each further try that
+/// passes raises `n`, and so makes a failure less likely.
 fn tries_needed(fails: u32, tries: u32) -> u32 {
     let (mut needed, mut miss_chance) = (0, 1.0);
     while miss_chance > MISS_CHANCE {

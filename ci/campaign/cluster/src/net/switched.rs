@@ -18,6 +18,8 @@ use crate::containers::RunContainers;
 /// The ports for peers and for clients of a node that has no fixed ports.
 const PORTS: (u16, u16) = (7000, 8000);
 
+/// Creates the virtual network of a run, gives each node its addresses, and prepares any
+/// containers.
 pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     // Give each run its own network, so that no packet from a client of one run reaches a node of
     // the next.
@@ -113,6 +115,7 @@ fn find_containers(layout: &NodeLayout<'_>) -> BTreeMap<Node, Option<Ipv4Addr>> 
 /// Makes the single virtual network behave like the networks of a Compose file.
 fn apply_networks(switch: &Switch, containers: &RunLayout) -> anyhow::Result<()> {
     let node_at = |index: usize| index as Node + 1;
+    // These containers have no network in common, so they must not reach each other.
     for (one, other) in &containers.separated {
         switch.separate(node_at(*one), node_at(*other));
     }

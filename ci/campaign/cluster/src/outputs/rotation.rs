@@ -1,8 +1,19 @@
-//! Follows the logs of one node through rotations.
+//! Follows the logs of one node through rotations, so that a run sees each line that the node logs.
+//! The logs are the node's output, and the files under `logs` in its manifest.
 //!
 //! A file is identified by its inode and stays open, so it can be renamed or deleted while the node
 //! still writes to it. Files that were rotated between two polls are found by the usual names of
 //! rotated logs. A *gap* is a place where lines may have been missed.
+//!
+//! Each call of `LogFollower::read` is a *poll*, and `is_last` marks the one at the end of the run.
+//! A poll opens the files that are new, and reads the new lines of all open files. It reports a gap
+//! in three cases:
+//!
+//! - `RotatedAway`: the log has rotated so often that a file may have come and gone unread.
+//! - `Truncated`: a log was cut short, and no copy has its lines.
+//! - `Unreadable`: a file could not be opened or read.
+//!
+//! A line may be reported twice, because a copy of a log is read from its beginning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
@@ -51,8 +62,10 @@ pub struct LogFollower {
 struct OpenLog {
     /// The last known name of the file.
     path: PathBuf,
+    /// True if the file has a name like `app.log.1`, or is deleted. Otherwise it is a current log.
     is_rotated: bool,
     file: File,
+    /// The position up to which the file has been read, and its unfinished last line.
     tail: FileTail,
 }
 
@@ -108,6 +121,7 @@ impl LogFollower {
         std::mem::take(&mut self.gaps)
     }
 
+    /// Starts to follow the files that have appeared, and notes gaps from rotations.
     fn open_new_files(&mut self, is_last: bool) {
         let mut has_new_rotation = false;
         self.compressed.clear();
@@ -147,7 +161,8 @@ impl LogFollower {
         files
     }
 
-    /// Starts to follow a file, or notes its new name. Returns whether the file is newly followed.
+    /// Starts to follow a file, or notes its new name. A compressed file is only listed for later.
+    /// Returns whether the file is newly followed.
     fn open(&mut self, path: &Path, is_rotated: bool) -> std::io::Result<bool> {
         let file = File::open(path)?;
         let about = file.metadata()?;
@@ -229,6 +244,8 @@ impl LogFollower {
         }
     }
 
+    /// Closes the deleted files beyond `DELETED_FILES_MAX`. The others stay open, since the node
+    /// may still write to them.
     fn close_deleted_files(&mut self) {
         let deleted = self.files.iter().filter(|(_, log)| log.is_deleted());
         let deleted = deleted.map(|(id, log)| (log.tail.written_at(), *id));

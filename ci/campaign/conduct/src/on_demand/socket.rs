@@ -1,10 +1,17 @@
-//! Both ends of the Unix socket that controls a system that is up. The socket is in a folder that
-//! only its user can enter, and refuses every other user, even root.
+//! Both ends of the Unix socket through which commands such as `tribunal fault` control a system
+//! that `tribunal up` keeps running. The harness listens with `ControlSocket`, and a command calls
+//! `ask`. The socket is in a folder that only its user can enter, and refuses every other user,
+//! even root.
 //!
-//! A connection has one request and one response, both in JSON. One byte comes before the request,
-//! and can carry the file descriptor of a TCP listener. `tribunal port` needs that to forward a
-//! port to a node. The harness and the nodes have a network of their own, so only the client can
-//! open a port outside it.
+//! A connection carries these, in order:
+//!
+//! 1. One byte from the command, with or without the file descriptor of a TCP listener. A Unix
+//!    socket can pass a descriptor only together with data.
+//! 2. The `Request` as JSON, up to the end of the stream.
+//! 3. The harness's `Answer` as JSON: a `Reply`, or the description of the user's mistake.
+//!
+//! The TCP listener is for `tribunal port`, which forwards a port to a node. The harness and the
+//! nodes have a network of their own, so only the command can open a port outside it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};
@@ -45,6 +52,7 @@ pub struct ControlSocket {
     folder: PathBuf,
 }
 
+/// The harness's end of a connection from one command.
 pub struct Connection(UnixStream);
 
 impl ControlSocket {
@@ -76,13 +84,15 @@ impl Drop for ControlSocket {
 }
 
 impl Connection {
-    /// Returns the request, with its listener if it has one.
+    /// Returns the request, with its TCP listener if it has one. An error is a message for the
+    /// user.
     pub async fn receive(&mut self) -> Result<(Request, Option<TcpListener>), String> {
         let received = timeout(REQUEST_TIMEOUT, self.receive_bytes()).await;
         let (bytes, listener) = received
             .unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(|error| format!("the request did not arrive: {error}"))?;
 
+        // The folder's permissions do not keep root out.
         let peer = self.0.peer_cred().map_err(|error| error.to_string())?;
         if peer.uid() != geteuid().as_raw() {
             return Err(ONLY_ITS_USER.to_owned());
@@ -140,8 +150,8 @@ fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
     Ok(received)
 }
 
-/// Returns whether a system is up in this folder. Checks the folder's lock too, because a killed
-/// harness leaves its socket behind.
+/// Returns whether a system is up in this folder. A killed harness leaves its socket behind, so
+/// this also tests the lock that a live harness holds on the run's folder.
 pub fn is_up(run: &Path) -> bool {
     run.join(CONTROL).is_dir() && File::open(run).is_ok_and(|it| it.try_lock_shared().is_err())
 }

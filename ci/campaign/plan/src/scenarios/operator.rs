@@ -157,9 +157,9 @@ impl Plan {
     fn check_addresses(&self, node: Node, words: &[Template]) -> Result<(), String> {
         let stack = self.system.services();
         let mut names = words.iter().flat_map(Template::services);
-        // The name after `@` must be that of a `[service.NAME]`, for which `own_name` is `Some`. A
-        // scenario can also put a node's name there, after a step such as `old = any`. So the error
-        // mentions both.
+        // The name after `@` must be that of a `[service.NAME]`, for which `own_name` is `Some`.
+        // The error also mentions earlier steps, because the user may have meant a name that a step
+        // such as `old = any` gives to a node.
         if let Some(name) =
             names.find(|name| stack.service(name).and_then(|it| it.own_name()).is_none())
         {

@@ -2,11 +2,15 @@
 //! work again within the recovery limit.
 //!
 //! A `Debt` is one demand, such as "n2 must serve writes" or "some node must serve reads", with the
-//! failures that speak against it. A success *pays* it. A debt whose requests keep failing for the
-//! whole limit becomes a `Lapse`, which is a violation.
+//! failed requests since it was last met. One successful request meets, or *pays*, it. If its
+//! requests keep failing for the whole limit, it becomes a `Lapse`: an outage, which is a
+//! violation.
 //!
 //! A healthy system fails some requests too. So this file also decides when failures are too many
-//! for bad luck.
+//! for bad luck. Suppose that the system refused one write in ten before the first fault. Then a
+//! few refusals in a row are *suspicious*, and delay the next fault. About six have a chance of one
+//! in a million, and can be a violation. A request without any response weighs more: three are
+//! always enough.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,7 +25,8 @@ use crate::uptime::{Span, length};
 const FAILURES_MIN: u64 = 3;
 
 /// The probability below which refusals in a row are a violation. A healthy system refuses some
-/// requests, such as transactions that conflict, but a night of runs does not reach this.
+/// requests, such as transactions that conflict. But a series that is this unlikely should not
+/// occur by chance even in a night of runs.
 const CHANCE_MAX: f64 = 1e-6;
 
 /// The probability below which failures in a row are suspicious. After a heal, the run then waits
@@ -91,8 +96,8 @@ impl OperationKind {
 }
 
 impl Debt {
-    /// Builds a debt from one `Streak` for each node that could pay it. A streak has that node's
-    /// latest failing requests.
+    /// Builds a debt from one `Streak` for each node that could pay it. A streak counts that node's
+    /// latest failed requests in a row, and remembers its last success.
     pub(super) fn new(
         kind: OperationKind,
         node: Option<Node>,
@@ -144,6 +149,8 @@ impl Debt {
         self.baseline.refusal_chance().powf(refusals as f64)
     }
 
+    /// Converts the debt into a violation; `None` if its requests are not failing. `probe` is the
+    /// kind of the workload's simplest request.
     pub(super) fn into_lapse(self, probe: &OperationKind, is_under_fault: bool) -> Option<Lapse> {
         // A debt without a node fails only if all nodes do.
         let has_failed_everywhere = self.node.is_none();
