@@ -1,6 +1,22 @@
 //! `tribunal adapter check`: a short run that tests the manifest of a system and its driver, but
 //! not the system itself. The first step that fails becomes a usage error, which says what to
 //! correct.
+//!
+//! Each step that succeeds is reported under its name. Steps that do not apply are left out.
+//!
+//! | step | tries |
+//! |---|---|
+//! | `start` | starting the nodes, until the cluster serves |
+//! | `tests` | the user's test commands, without faults |
+//! | `operations`, `answers`, `checker` | the driver, its responses, and the user's own checker |
+//! | (in `services.rs`) | a pause in each service |
+//! | `digest` | the command that prints the state of a replica |
+//! | `maintenance` | the commands that run alongside a load, such as a compaction |
+//! | (in `services.rs`) | a kill and a restart in each service |
+//! | `damage` | finding the files that a fault may damage |
+//! | `fault` | each fault that the manifest defines |
+//! | `log-means` | the patterns that find terms and votes in the logs |
+//! | `stop` | stopping the nodes |
 
 mod answers;
 mod faults;
@@ -43,6 +59,7 @@ use super::block_on;
 /// report.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A step that has succeeded. `about` says what it found.
 #[derive(Clone, Debug, Serialize)]
 pub struct AdapterStep {
     pub name: &'static str,
@@ -84,8 +101,8 @@ pub fn run(
     plan: Plan,
     mut on_step: impl FnMut(AdapterStep) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    // `false`: the cluster is not left running afterwards.
-    let plan = net_choice::enter_namespace(plan, false)?;
+    let leave_running = false;
+    let plan = net_choice::enter_namespace(plan, leave_running)?;
     let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
     let folder = RunFolder::create(&out, &plan)?;
 
@@ -102,8 +119,8 @@ pub fn run(
 }
 
 async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> anyhow::Result<()> {
-    // A second signal prints no message.
-    let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
+    let (at_first_signal, at_second_signal) = ("stopping the nodes", "");
+    let mut interrupt = Interrupt::listen(at_first_signal, at_second_signal)?;
     let system = open_adapter(plan)?;
     let tests = plan.find_tests()?;
 
@@ -136,16 +153,17 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
         report("tests", StepResult::without_note(about))?;
     }
 
-    // A node that has ended explains a failed step better than the step's own error.
-    let ended = tokio::select! {
-        done = check_faults(plan, folder, cluster, report) => match (done, running.exits.try_recv()) {
+    // No node may exit by itself during these steps. If a step fails and a node has exited, report
+    // the exit, which explains the failure better than the step's own error.
+    let unexpected_exit = tokio::select! {
+        done = check_running_cluster(plan, folder, cluster, report) => match (done, running.exits.try_recv()) {
             (Err(_), Ok(event)) => Some(event),
             (done, _) => done.map(|()| None)?,
         },
         Some(event) = running.exits.recv() => Some(event),
         () = interrupt.wait() => refuse!("interrupted before all steps were done"),
     };
-    if let Some(ExitEvent { node, exit, .. }) = ended {
+    if let Some(ExitEvent { node, exit, .. }) = unexpected_exit {
         let mut why = format!("{} {exit}", node_name(node));
         if plan.system.info.is_composed() {
             why += "; if it may end while another service is away, give it `restarts`";
@@ -154,6 +172,8 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     }
 
     report("stop", check_stop(cluster).await?)?;
+    // *Troubles* are problems on the harness's side: a driver that has exited, or a `leader` probe
+    // that has never passed.
     let troubles = cluster.run.system.troubles();
     if !troubles.is_empty() {
         return Err(usage(troubles.join("; ")));
@@ -172,7 +192,8 @@ async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResu
     };
 
     let about = format!("{nodes} ready{done} after {served}");
-    // Each service's own step has already named its program.
+    // If the manifest has `[service.NAME]` tables, `report_starts` has already named the program of
+    // each service.
     if plan.system.info.stack().is_some() {
         return StepResult::without_note(about);
     }
@@ -186,7 +207,7 @@ async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResu
 
 /// Runs all steps between the start and the stop. They try the driver, the `digest` and maintenance
 /// commands, the faults, and the patterns for the logs.
-async fn check_faults(
+async fn check_running_cluster(
     plan: &Plan,
     folder: &RunFolder,
     cluster: &LiveCluster,
@@ -223,7 +244,7 @@ async fn check_faults(
     }
 
     await_leader(cluster).await;
-    // The patterns of `log-means` find claims in the nodes' logs, such as terms and votes.
+    // A pattern of `log-means` that has matched no log line yet gets only a note.
     let unmatched = cluster.run.outputs.unmatched_patterns();
     if !unmatched.is_empty() {
         let note = format!(
@@ -256,8 +277,8 @@ async fn check_digest(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult>
     ))
 }
 
-/// Waits for a leader, if the system has one. If no node leads in time, the system's `troubles` say
-/// why.
+/// Waits for a leader, if the system has one. A timeout is no error here. If the `leader` probe has
+/// never passed, `run_steps` reports that at the end, among the system's `troubles`.
 async fn await_leader(cluster: &LiveCluster) {
     let system = &cluster.run.system;
     let deadline = Instant::now() + system.patience().start;
@@ -292,7 +313,8 @@ async fn check_driver(
     services::check_each(plan, cluster, FaultKind::Pause, report).await
 }
 
-/// Returns a note on the operations that only the description or only the workload knows.
+/// Returns a note on operations that a run would never perform: those of the manifest that no
+/// workload uses, and those of the user's model that no client has generated.
 fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
     let mut unknown = plan.system.unknown_operations();
     unknown.extend(notes::unused_operations(plan.load.workload, &run.meter()));
@@ -304,16 +326,17 @@ fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
 
 /// Returns a note on a node's port that has no listener. Clients could not reach that port through
 /// a proxy.
-async fn find_closed_port(run: &RunState, plan: &NodePlan) -> Option<String> {
+async fn find_closed_port(run: &RunState, node_plan: &NodePlan) -> Option<String> {
+    // The ports of other hosts are not tried.
     if run.system.is_elsewhere() {
         return None;
     }
-    let address = plan.client_listen.ip();
-    for port in run.system.ports_of(plan.node) {
+    let address = node_plan.client_listen.ip();
+    for port in run.system.ports_of(node_plan.node) {
         if let Err(error) = TcpStream::connect((address, *port)).await {
             return Some(format!(
                 "{} does not accept connections on port {port}, which `ports` names: {error}",
-                node_name(plan.node)
+                node_name(node_plan.node)
             ));
         }
     }

@@ -106,16 +106,17 @@ impl SearchOptions {
 /// Records a run in a new folder below `out`, and tries its crashes.
 pub fn run(
     options: UserOptions,
-    search: &SearchOptions,
+    search_options: &SearchOptions,
     out: &Path,
 ) -> anyhow::Result<CrashReport> {
     let began = Instant::now();
-    // `plan` has as few nodes as possible. `whole_cluster` has all, in case so few do not serve.
+    // `plan` has as few nodes as possible. If that cluster turns out not to serve, `whole_cluster`
+    // has all nodes of the manifest.
     let (plan, whole_cluster) = resolve(options)?;
-    targets::check_names(&plan.system, &search.targets)?;
+    targets::check_names(&plan.system, &search_options.targets)?;
     let plan = enter_network(plan)?;
-    // A private machine gives a thread its own mounts and boot id. That needs a user namespace,
-    // which a process can only enter while it has one thread.
+    // A *private machine* gives a cluster's thread its own mounts and boot id. That needs a user
+    // namespace, which a process can only enter while it has one thread. So ask for it now.
     let rights = PrivateMachine::obtain_rights();
 
     let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
@@ -123,26 +124,28 @@ pub fn run(
         plan,
         whole_cluster,
         folder,
-        model: search.model,
+        model: search_options.model,
         rights,
-        time_budget: search.limit.map(|limit| TimeBudget {
+        time_budget: search_options.limit.map(|limit| TimeBudget {
             began,
             limit: limit.0,
-            writes: search.writes,
+            writes: search_options.writes,
         }),
     };
 
     let on_interrupt = "reporting the disks so far";
     setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
-        let Some(run) = runtime.block_on(cluster.record(search, began, &mut report))? else {
+        let Some(run) = runtime.block_on(cluster.record(search_options, began, &mut report))?
+        else {
             return Ok(report);
         };
-        cluster.search(runtime, &run, report, search, began)
+        cluster.search(runtime, &run, report, search_options, began)
     })
 }
 
 impl TrialCluster {
-    /// Tries the disks that the crashes of a run can leave.
+    /// Tries the disks that the crashes of a run can leave: first the one that has lost nothing,
+    /// then the others, and then those with violations again.
     fn search(
         &mut self,
         runtime: &Runtime,
@@ -197,8 +200,9 @@ impl TrialCluster {
         Ok(report)
     }
 
-    /// Returns whether the workload or the cluster has a set-up. Nothing would repeat the set-up
-    /// after a crash of the first start.
+    /// Returns whether the workload or the cluster has a set-up, which runs only once. The nodes'
+    /// first start must not be crashed then: that could undo the set-up, and no restart would
+    /// repeat it.
     fn needs_set_up(&self) -> bool {
         let run = &self.running.live.run;
         let has_commands = self.plan.system.info.services().any(|service| {
@@ -225,8 +229,9 @@ impl TrialCluster {
             ..run.trial_disk(&intact)
         };
         let Some(restart) = self.restart_on(&disk).await? else {
-            // Only a signal makes the verdict unknown. After the deadline, the search still counts
-            // the disks that are left.
+            // A signal or the deadline has cut the restart short. After the deadline, leave the
+            // verdict open, so that the search still begins, and reports how many disks it has not
+            // tried.
             if self.interrupt.is_signalled() {
                 report.unknown = Some("interrupted".to_owned());
             }

@@ -1,6 +1,13 @@
-//! Carries out one run in four steps: resolve the plan, start the cluster, conduct the load and
-//! faults, and check the record. The [`Conductor`] takes the running cluster through the phases of
-//! the run, and records what happens.
+//! Carries out one `tribunal run`. The input is a `Plan`: the system, its workload and its faults,
+//! with all options resolved. `run_once` takes four steps:
+//!
+//! 1. Check the plan, and create the run's folder.
+//! 2. Start the cluster.
+//! 3. Let the [`Conductor`] drive the load and the faults, and record what happens. Meanwhile, a
+//!    `LiveChecker` follows the history, so that a violation can end the run early.
+//! 4. Check the record, which gives the verdict.
+//!
+//! `run` calls that once, or several times for scenarios that need new nodes in each round.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -33,6 +40,7 @@ use crate::fresh::FreshRuns;
 pub struct FinishedRun {
     pub report: RunReport,
     pub folder: RunFolder,
+    /// The evidence against the history, if its checker has found a violation.
     pub refutation: Option<Refutation>,
     /// The cluster, if it keeps running.
     pub running: Option<RunningCluster>,
@@ -42,6 +50,7 @@ pub struct FinishedRun {
 pub enum FaultSource<'a> {
     /// The plan's seed, or its file.
     Plan,
+    /// A list of faults that the caller has made.
     Schedule(Schedule),
     /// The user, who is notified when the system is up.
     User(Announce<'a>),
@@ -49,8 +58,9 @@ pub enum FaultSource<'a> {
 
 /// Carries out a plan in a new folder below `out`.
 ///
-/// If a scenario has `fresh = true`, each of its rounds is a run on new nodes. Only the run that
-/// decides keeps its folder.
+/// If a scenario has `fresh = true`, each of its rounds is a run on new nodes. These runs go on
+/// until one *decides* the verdict, as by a violation, or until all rounds are done. Only one run
+/// is returned and keeps its folder, and its report sums up all of them.
 pub async fn run(
     plan: &Plan,
     faults: FaultSource<'_>,
@@ -82,7 +92,7 @@ pub async fn run(
         if let Some(running) = kept.as_mut().and_then(|it| it.running.take()) {
             running.stop().await;
         }
-        let running = run_once(
+        let next_run = run_once(
             &next,
             FaultSource::Plan,
             out,
@@ -90,16 +100,14 @@ pub async fn run(
             interrupt.clone(),
             progress.for_next_run(),
         );
-        let finished = Box::pin(running).await?;
+        let finished = Box::pin(next_run).await?;
 
         // Keep the run that decides the verdict. Otherwise keep the latest, but never replace a run
         // that passed with one whose round did not count.
         let is_decided = runs.add(&finished.report, began.elapsed());
-        let has_pass = kept
-            .as_ref()
-            .is_some_and(|it| it.report.verdict == Conclusion::Valid);
-        let is_better = is_decided || !has_pass || finished.report.verdict == Conclusion::Valid;
-        let unneeded = if is_better {
+        let has_passed = |run: &FinishedRun| run.report.verdict == Conclusion::Valid;
+        let would_lose_a_pass = kept.as_ref().is_some_and(has_passed) && !has_passed(&finished);
+        let unneeded = if is_decided || !would_lose_a_pass {
             kept.replace(finished)
         } else {
             Some(finished)
@@ -126,7 +134,7 @@ async fn run_once(
     mut interrupt: Interrupt,
     progress: RunProgress,
 ) -> anyhow::Result<FinishedRun> {
-    // Plan. Whatever can be refused is refused before there is a folder.
+    // Step 1. Refuse a bad plan before there is a folder.
     let (schedule, announce) = match faults {
         FaultSource::Plan => (plan.load_schedule()?, None),
         FaultSource::Schedule(schedule) => (schedule, None),
@@ -136,7 +144,8 @@ async fn run_once(
     plan.check_support(&*adapter, &schedule)?;
     let tests = plan.find_tests()?;
     let folder = create_folder(out, plan, &schedule)?;
-    // Open the socket early, so that a request during the start waits for the cluster.
+    // A user who injects the faults sends requests to a socket. Open that early, so that a request
+    // during the start waits for the cluster.
     let socket = announce.map(|_| ControlSocket::open(&folder)).transpose()?;
 
     let progress = Arc::new(progress);
@@ -144,7 +153,7 @@ async fn run_once(
     progress.print_line(&format!("{name} with seed {} in {place}", plan.seed));
     progress.set_phase(Phase::Start);
 
-    // Cluster and conduct.
+    // Steps 2 and 3.
     let live_checker = LiveChecker::new(&plan.checks, plan.load.workload, folder.history());
     let conducting = async {
         let start = ClusterStart {
@@ -188,10 +197,11 @@ async fn run_once(
     let (mut record, running) = conductor.finish(leave_running).await;
     let running = leave_running.then_some(running);
 
-    // Judge.
+    // Step 4.
     record.timeline.enter(Phase::Check);
-    // A *control* repeats the load or the user's tests on a new system without faults. It runs only
-    // if that can change the verdict.
+    // A *control* repeats the load or the user's tests on a new system without faults. It shows
+    // whether the load itself can cause an outage. It runs only if that can change the verdict, and
+    // if `watch_faultless_hang` has not answered the question already.
     let control = Control {
         plan,
         record: &record,
@@ -203,6 +213,7 @@ async fn run_once(
         record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;
     }
     progress.set_phase(Phase::Check);
+    // A timer that stops the checkers if they run past their deadline.
     let _deadline = CheckerDeadline::start(&interrupt);
     let judgement = judge_run(plan, &record, live_checker.result().as_ref(), &folder).await;
     progress.finish();
@@ -245,7 +256,7 @@ async fn watch_resources<'a>(
         ))),
     };
 
-    // A full disk causes all kinds of errors and crashes.
+    // A full disk causes all kinds of errors and crashes, so look for that cause first.
     let has_trouble = conducted.as_ref().map_or(true, Conductor::has_lost_node);
     if has_trouble {
         folder.check_space()?;

@@ -1,14 +1,23 @@
-//! Runs real node processes along a *path* from the model checker, and carries the messages between
-//! them.
+//! Runs real node processes along a path from the model checker, such as a counterexample, to show
+//! that they behave like the model. `tribunal replay` and `tribunal explore` use this.
 //!
-//! Each process receives the events of its node in the order of the path. After each event, its state,
-//! its disk and its outputs must have the fingerprints that the model checker computed.
+//! The path comes as a `Script`, a list of steps. A step that happens at one node is a *turn*, of
+//! the type `Transition`. It has an event, such as the arrival of a message, and fingerprints of
+//! the node's state, disk and outputs after that event. For each turn, the cluster does this:
+//!
+//! 1. `prepare_input` does the part outside the node. It starts or kills the process, or takes the
+//!    message from the network. The network is just the list `sent`.
+//! 2. `send` writes the event to the process, and reads the result.
+//! 3. `find_difference` compares that result with the turn's fingerprints.
+//! 4. `add_sent` puts the node's new messages into the network.
+//!
+//! # Free choices
 //!
 //! A handler may make a *free choice* among numbered *cases*, all of which the model checker tries.
-//! On a path, such a choice is a step of its own. A process cannot pause in the middle of a
-//! handler, so it gets the chosen cases together with the event that leads to them.
-//!
-//! A *turn* is a step that happens at one node.
+//! On a path, such a choice is a turn of its own. A process cannot pause in the middle of a
+//! handler, so it gets the chosen cases together with the event that leads to them
+//! (`with_choices`). If the path ends before the choice, the process takes the first case, and is
+//! then *ahead* of the path.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -40,6 +49,7 @@ pub struct SentMessage {
     from: NodeId,
     #[serde(serialize_with = "serialize_node")]
     to: NodeId,
+    /// The message in words, beginning with its kind.
     message: String,
     sent: usize,
     pub arrived: Option<usize>,
@@ -69,12 +79,17 @@ impl Drop for ScriptedNode {
 }
 
 pub struct ScriptedCluster {
+    /// The name of the system for the command `tribunal node`.
     server: &'static str,
+    /// The name of the system in the model checker.
     model: &'static str,
     bug: Option<String>,
+    /// The model's name and bounds as JSON, from which each node configures itself as in the
+    /// search.
     config: String,
     folder: PathBuf,
     pub processes: BTreeMap<NodeId, ScriptedNode>,
+    /// All messages so far. Those that have not arrived are still in the network.
     pub sent: Vec<SentMessage>,
     /// The steps that the processes have repeated. `None` is a step that happens at no node.
     pub taken: Vec<Option<Transition>>,
@@ -100,18 +115,19 @@ impl ScriptedCluster {
         })
     }
 
-    /// Starts all nodes with empty disks.
+    /// Kills any running processes, and starts all nodes of the script with empty disks.
     pub fn restart(&mut self, script: &Script) -> anyhow::Result<()> {
         (self.processes, self.sent, self.taken, self.step) = Default::default();
         self.is_ahead = false;
         let (model, bounds) = (self.model.to_owned(), script.bounds);
         self.config = serde_json::to_string(&ScriptedModel { model, bounds })?;
-        let old = (1..=bounds.nodes).map(|node| node_folder(&self.folder, node));
-        old.filter(|it| it.exists())
+        let old_folders = (1..=bounds.nodes).map(|node| node_folder(&self.folder, node));
+        old_folders
+            .filter(|it| it.exists())
             .try_for_each(fs::remove_dir_all)?;
 
-        for (place, turn) in script.start.iter().enumerate() {
-            let later = script.start[place + 1..].iter();
+        for (index, turn) in script.start.iter().enumerate() {
+            let later = script.start[index + 1..].iter();
             self.take_turn(turn, later.chain(script.steps.iter().flatten()))?;
         }
         Ok(())
@@ -122,23 +138,28 @@ impl ScriptedCluster {
         for turn in &script.steps[self.taken.len()..] {
             self.step += 1;
             let later = script.steps[self.taken.len() + 1..].iter().flatten();
-            let taken = (turn.as_ref()).map_or(Ok(()), |turn| self.take_turn(turn, later));
-            taken.with_context(|| format!("step {} differs on real processes", self.step))?;
+            if let Some(turn) = turn {
+                let result = self.take_turn(turn, later);
+                result.with_context(|| format!("step {} differs on real processes", self.step))?;
+            }
             self.taken.push(turn.clone());
         }
         Ok(())
     }
 
-    /// Follows a script, from the start unless it continues the steps so far.
+    /// Brings the cluster to the end of a script. If the script continues the steps so far, the
+    /// processes just go on. Otherwise they start over.
     fn move_to_end(&mut self, script: &Script) -> anyhow::Result<()> {
-        // A process cannot take a step back, and after an error its state is unknown.
+        // A process cannot take a step back, or undo a choice that it made while ahead. There are
+        // no processes at first, and after an error.
         if self.processes.is_empty() || self.is_ahead || !script.steps.starts_with(&self.taken) {
             self.restart(script)?;
         }
         self.follow(script)
     }
 
-    /// Lets a node take its turn, and compares it with the path. `later` is the rest of the path.
+    /// Lets a node take its turn, and compares it with the path. `later` is the rest of the path,
+    /// which has the choices that belong to this turn.
     fn take_turn<'a>(
         &mut self,
         turn: &Transition,
@@ -155,7 +176,8 @@ impl ScriptedCluster {
         let reply = self.send(input, chosen.clone());
 
         // The path has no state for a node that panics.
-        if turn.state.is_none() {
+        let should_panic = turn.state.is_none();
+        if should_panic {
             return self.expect_panic(turn.node, reply.is_ok());
         }
 
@@ -180,12 +202,15 @@ impl ScriptedCluster {
         };
 
         match &turn.event {
+            // Every turn carries the node's clock, so the process learns of a tick with the next
+            // one.
             Event::Tick => return Ok(None),
             Event::Halt => {
                 drop(self.processes.remove(&node));
                 return Ok(None);
             }
             Event::Start => self.start(node)?,
+            // The node crashes, and comes back without its data.
             loss if *loss == Event::FOLDER_LOSS => {
                 drop(self.processes.remove(&node));
                 fs::remove_dir_all(node_folder(&self.folder, node.0).join("data"))?;
@@ -240,22 +265,27 @@ impl ScriptedCluster {
         }
     }
 
-    /// Takes a message from the network, and returns its bytes. With `copy`, a duplicate stays
-    /// there.
-    fn deliver(&mut self, from: NodeId, id: Fingerprint, copy: bool) -> anyhow::Result<Vec<u8>> {
+    /// Takes a message from the network, and returns its bytes. With `leaves_copy`, a duplicate
+    /// stays there.
+    fn deliver(
+        &mut self,
+        from: NodeId,
+        id: Fingerprint,
+        leaves_copy: bool,
+    ) -> anyhow::Result<Vec<u8>> {
         let is_it = |it: &&mut SentMessage| it.from == from && it.id == id && it.arrived.is_none();
         let found = self.sent.iter_mut().find(is_it);
         let found = found.context("no process has sent the message that arrives")?;
         found.arrived = Some(self.step);
         let bytes = found.bytes.clone();
 
-        if copy {
-            let stays = SentMessage {
-                copy,
+        if leaves_copy {
+            let duplicate = SentMessage {
+                copy: true,
                 arrived: None,
                 ..found.clone()
             };
-            self.sent.push(stays);
+            self.sent.push(duplicate);
         }
         Ok(bytes)
     }
@@ -290,6 +320,8 @@ impl ScriptedCluster {
         Ok(())
     }
 
+    /// Writes an input and the cases of its free choices to a process, and waits for the reply.
+    /// Each is one line of JSON.
     fn send(&mut self, input: ScriptedInput, chosen: Vec<u8>) -> anyhow::Result<ScriptedReply> {
         let node = input.turn.node;
         let process = self.processes.get_mut(&node);
@@ -307,7 +339,8 @@ impl ScriptedCluster {
         Ok(serde_json::from_str(&answer)?)
     }
 
-    /// Damages the data outside the journal.
+    /// Damages the data that a stopped node keeps outside its journal, in the way that the model
+    /// does.
     fn damage(&self, node: NodeId) -> anyhow::Result<()> {
         for file in fs::read_dir(node_folder(&self.folder, node.0).join("data"))? {
             let file = file?;
@@ -333,12 +366,13 @@ impl ScriptedCluster {
     }
 }
 
-/// Merges a turn with the free choices that its node makes next. Also returns the chosen cases.
+/// Merges a turn with the free choices that its node makes next. The merged turn has the first
+/// event, the state after the last choice, and the outputs of all. Also returns the chosen cases.
 fn with_choices<'a>(
     turn: &Transition,
     later: impl Iterator<Item = &'a Transition>,
 ) -> (Transition, Vec<u8>) {
-    let (mut whole, mut chosen) = (turn.clone(), Vec::new());
+    let (mut merged, mut chosen) = (turn.clone(), Vec::new());
     for next in later.filter(|it| it.node == turn.node) {
         let Some(case) = next.event.chosen_case() else {
             break;
@@ -346,10 +380,10 @@ fn with_choices<'a>(
         chosen.push(case);
         // `pending` counts the writes that still wait for the disk. `left` has the outputs that
         // have left the node.
-        (whole.state, whole.disk, whole.pending) = (next.state, next.disk, next.pending);
-        whole.left.extend(&next.left);
+        (merged.state, merged.disk, merged.pending) = (next.state, next.disk, next.pending);
+        merged.left.extend(&next.left);
     }
-    (whole, chosen)
+    (merged, chosen)
 }
 
 /// Describes the first way in which the result of a turn differs from the path.
@@ -366,8 +400,10 @@ fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'stati
     }
 }
 
-/// Returns a function that moves real processes along one script after another. Their data is
-/// removed when they end.
+/// Returns a function that moves real processes along one script after another, as a user of
+/// `tribunal explore` clicks through paths. Its result has the process ids, the folder of the
+/// nodes, and the first difference from the path, if any. The folder is removed when the function
+/// is dropped.
 pub fn follow_scripts(system: &dyn System, bug: Option<String>) -> anyhow::Result<ScriptFollower> {
     let folder = tempfile::Builder::new().prefix("tribunal-").tempdir()?;
     let mut running = (ScriptedCluster::new(system, bug, folder.path())?, folder);

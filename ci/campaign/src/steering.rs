@@ -17,25 +17,29 @@
 //!
 //! # The kinds of run
 //!
+//! All runs are variations of the *usual* plan, which `tribunal run` would make from the user's
+//! options. The `Swarm` makes these variations. They are ordinary plans, scripts and schedules, so
+//! a replay needs nothing that the soak has learnt.
+//!
 //! | run | what it does |
 //! |---|---|
 //! | opening | the same as `tribunal run` |
-//! | blind | random faults, with a workload, load and settings that the `Swarm` varies |
+//! | blind | random faults, with a varied workload, load and settings |
 //! | walk | only the scenario `walk`, with new parameters in each round |
 //! | explore | step 1: keeps one node away for 1 to 75 s, under up to 10,000 operations a second |
 //! | aim | step 3: injects up to 12 faults at the moments of one lead, rare and untried ones first |
 //! | drill | kills a node many times at common moments, such as the start of a new log segment |
 //! | stretch | a very large state, very large values, or a minute-long silent cut |
 //!
-//! A soak begins with its opening; see `advance_opening`. After that it repeats the order in
-//! `CYCLE`, and inserts a stretch whenever one is due. A turn that has nothing to do goes to a
-//! blind run.
+//! A soak begins with its opening; see `advance_opening`. After that it repeats `CYCLE`, a list of
+//! *turns* that each ask for one kind of run, and inserts a stretch whenever one is due. A turn may
+//! have nothing to do, as when no moment is known yet. A blind run then takes its place.
+//!
+//! Exploring runs come in *ladders*: one or two runs that keep the same node away for longer and
+//! longer, until it needs a snapshot to catch up.
 //!
 //! A blind run has one to six kinds of fault, and 1, 3 or 6 times the usual number of clients. Its
 //! rate is 500, 2,000 or 10,000 operations a second, and 500 with large values.
-//!
-//! All runs are variations of the *usual* plan, which the user's options give. They are ordinary
-//! plans, scripts and schedules, so a replay needs nothing that the soak has learnt.
 //!
 //! # Limits
 //!
@@ -44,13 +48,15 @@
 //! it targets only log lines. With `--time`, it leaves out the faults that would keep a node down
 //! for too long to fit.
 //!
+//! # Modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | `sightings` | the moments of a finished run, by their leads |
 //! | `learning` | adds these moments to the soak's memory |
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
 //! | `drills`, `stretches` | the scripts of those runs |
-//! | `ladder` | a *ladder*: one or two exploring runs with longer and longer outages of one node |
+//! | `ladder` | the outages of exploring runs |
 //! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
@@ -134,12 +140,12 @@ const CYCLE: [Turn; 13] = [
 const SHORT_CYCLE: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
 
 /// The opening gets the soak's time divided by this, but at least `OPENING_MIN`, which is the
-/// length of a quick system's default run.
+/// length of a quick system's default run. `time_for_scenarios` limits later runs in the same way.
 const OPENING_DIVISOR: u32 = 3;
 const OPENING_MIN: Duration = Duration::from_secs(60);
 
-/// Once even the best aimed run would only repeat faults that were tried at their moments before,
-/// it gets one aimed turn in this many. Blind runs get the others.
+/// In the end, even the best aimed run only repeats faults that were tried at their moments before.
+/// Only one in this many aimed turns makes such a run, and blind runs take the others.
 const REPETITION_PERIOD: usize = 3;
 
 /// One in this many blind runs also plays the built-in scenarios. The others have more time for
@@ -150,8 +156,8 @@ const SCRIPT_PERIOD: usize = 3;
 /// run.
 const WALK_TIME: Duration = Duration::from_secs(50);
 
-/// The number of failed starts after which the soak stops intercepting file operations. One may
-/// fail for any reason.
+/// The number of failed starts after which the soak stops intercepting file operations. A single
+/// failure would prove nothing, because a start can fail for other reasons.
 const FAILED_STARTS_MAX: u32 = 3;
 
 /// A constant that is mixed into a run's seed, so that steering has its own random numbers.
@@ -164,6 +170,7 @@ pub struct ChosenRun {
     pub choices: Vec<Choice>,
     /// The run's faults. Without a schedule, the plan has scripts or generates its own faults.
     pub schedule: Option<Schedule>,
+    /// The purpose of the run, which decides what `learn` takes from it.
     intent: Intent,
 }
 
@@ -176,18 +183,18 @@ pub struct Steering {
     shard_count: usize,
     /// The moments that this and earlier soaks have seen. `None` if the soak cannot aim.
     memory: Option<MomentMemory>,
-    /// The file in which `memory` is saved.
-    file: PathBuf,
-    /// The time of earlier soaks.
+    memory_file: PathBuf,
+    /// The total time of the earlier soaks that have added to `memory`.
     seconds_before: f64,
     /// The scenarios that the opening runs have reached; `None` once these runs are over.
     opening: Option<BTreeSet<String>>,
     /// The number of turns of `CYCLE` that have been taken since the opening.
     cycle_turns: usize,
+    /// The numbers of blind and of exploring runs so far.
     blind_runs: usize,
     explorations: usize,
     /// The number of aimed turns that had nothing new to try.
-    stale_turns: usize,
+    repeating_turns: usize,
     /// The ladder whose next run is still to come.
     ladder: Option<Ladder>,
     drills: DrillQueue,
@@ -202,20 +209,25 @@ pub struct Steering {
 }
 
 /// The soak's knowledge of whether nodes work while their file operations are intercepted. A node
-/// that uses `sudo` does not.
+/// that uses `sudo` does not. A run with interception is *watched*.
+///
+/// `learn` updates this after a run that has reached its load, and `excuse_failed_start` after one
+/// that has not.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Interception {
     /// No run has reached its load yet.
     Untried,
-    /// The nodes have started only without interception.
-    InDoubt {
-        failed_starts: u32,
-    },
+    /// The nodes have started only in runs that were not watched. So if they fail to start in a
+    /// watched run, the interception is the suspect.
+    InDoubt { failed_starts: u32 },
+    /// A watched run has reached its load.
     Works,
+    /// This host cannot intercept, or `FAILED_STARTS_MAX` watched runs have failed to start.
     Impossible,
 }
 
 impl ChosenRun {
+    /// Returns a run whose faults come from its plan, and are aimed at no moment.
     pub fn blind(DrawnPlan { plan, choices }: DrawnPlan) -> ChosenRun {
         ChosenRun {
             plan,
@@ -229,8 +241,9 @@ impl ChosenRun {
         self.plan.series.watches_files()
     }
 
-    /// Returns the load that this run's moments are remembered with.
-    fn load(&self) -> LoadChoice {
+    /// Returns the workload, sizes and settings of this run, which become part of the lead of each
+    /// of its moments.
+    fn load_choice(&self) -> LoadChoice {
         let settings = self
             .choices
             .iter()
@@ -244,7 +257,8 @@ impl ChosenRun {
 }
 
 impl Steering {
-    /// Continues from the moments that earlier soaks have saved in `out`.
+    /// Continues from the moments that earlier soaks have saved in `out`. The soak is shard `part`
+    /// of `parts`, counted from 1, and has the time `limit`.
     pub fn new(
         swarm: Swarm,
         out: &Path,
@@ -253,12 +267,12 @@ impl Steering {
     ) -> anyhow::Result<Steering> {
         let usual = swarm.usual();
         let system = system_label(usual.system.name(), usual.system.bug.as_deref());
-        let file = MomentMemory::file_in(out, &system);
+        let memory_file = MomentMemory::file_in(out, &system);
 
         let faults = aimable_kinds(&swarm);
         let mut memory = None;
         if !faults.is_empty() {
-            let earlier = MomentMemory::read(&file)?;
+            let earlier = MomentMemory::read(&memory_file)?;
             let known = memory.insert(earlier.unwrap_or_else(|| MomentMemory::new(system)));
             known.faults.extend(faults);
         }
@@ -277,15 +291,15 @@ impl Steering {
             } else {
                 None
             },
-            // Each shard begins with another stretch.
+            // The first argument selects the first stretch, so that each shard begins with another.
             stretches: StretchQueue::new((usual.seed as usize).wrapping_add(part), limit),
             swarm,
             memory,
-            file,
+            memory_file,
             cycle_turns: 0,
             blind_runs: 0,
             explorations: 0,
-            stale_turns: 0,
+            repeating_turns: 0,
             ladder: None,
             drills: DrillQueue::default(),
             overhead: RunOverhead::default(),
@@ -304,7 +318,10 @@ impl Steering {
     }
 
     pub fn summary(&self) -> Option<MomentSummary> {
-        Some(MomentSummary::new(self.memory.as_ref()?, self.file.clone()))
+        Some(MomentSummary::new(
+            self.memory.as_ref()?,
+            self.memory_file.clone(),
+        ))
     }
 
     /// Returns the next run: the opening, a stretch that is due, or the run of the next turn.
@@ -346,30 +363,34 @@ impl Steering {
         if self.opening.is_some() {
             return None;
         }
-        Some(self.overhead.mean()? + self.least_load().max(self.swarm.usual().time.length.0))
+        Some(self.overhead.mean()? + self.least_load_time().max(self.swarm.usual().time.length.0))
     }
 
+    /// Returns the longest time that one run may spend on the built-in scenarios.
     fn time_for_scenarios(&self) -> Duration {
         OPENING_MIN.max(self.time_left / OPENING_DIVISOR)
     }
 
-    /// Returns the shortest load that is worth the start and the checks of a run. A slow system
-    /// wants a long one. But the runs of `SHORT_CYCLE` should still fit, so their loads may take at
-    /// most half of the time that is left.
-    fn least_load(&self) -> Duration {
+    /// Returns the shortest time of load that is worth the start and the checks of a run. For a
+    /// slow system, that time is long. But the runs of `SHORT_CYCLE` should still fit, so their
+    /// loads together may take at most half of the time that is left.
+    fn least_load_time(&self) -> Duration {
         let share = self.time_left / (2 * SHORT_CYCLE.len() as u32);
         self.overhead
             .least_load()
             .min(Duration::from_secs(share.as_secs()))
     }
 
-    /// Returns the next turn of `CYCLE`, with one exception. A ladder is urgent if its outages may
-    /// have been too short to make the node need a snapshot. Its next run then takes the next turn
-    /// that is neither blind nor a walk. To make up for that, a later exploring turn is aimed
-    /// instead.
+    /// Returns the next turn of `CYCLE`, unless an urgent ladder changes the order.
+    ///
+    /// A ladder is urgent if the outages of its first run may have been too short to make the node
+    /// need a snapshot. Its second run then borrows the next turn that is neither blind nor a walk.
+    /// The soak has now explored more often than `CYCLE` asks for. So it pays the turn back, by
+    /// aiming in a later exploring turn.
     fn next_turn(&self) -> Turn {
         let turns_so_far = CYCLE.iter().cycle().take(self.cycle_turns + 1);
         let exploring_turns = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
+        // `exploring_turns` includes the current turn, which `explorations` does not count yet.
         let has_explored_ahead = self.explorations >= exploring_turns;
         match CYCLE[self.cycle_turns % CYCLE.len()] {
             Turn::Blind => Turn::Blind,
@@ -381,6 +402,7 @@ impl Steering {
         }
     }
 
+    /// Returns a run with random faults and options.
     fn draw_blind(&mut self, seed: u64) -> ChosenRun {
         let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
         self.blind_runs += 1;
@@ -392,12 +414,14 @@ impl Steering {
                 .only_random
                 .get_or_insert(OnlyRandom::Soak);
         }
-        drawn.plan.time = drawn.plan.time.at_least(self.least_load());
+        drawn.plan.time = drawn.plan.time.at_least(self.least_load_time());
         drawn.plan.time.most = self.time_for_scenarios();
 
-        // Look for moments among the file operations, but not in the first run of the cycle. That
-        // run shows whether the nodes start without interception.
-        if self.memory.is_some() && self.cycle_turns > 1 {
+        // Look for moments among the file operations, but only after the first turn of the cycle.
+        // That run shows whether the nodes start without interception; see `Interception::InDoubt`.
+        // `choose` has already counted the current turn.
+        let is_after_first_turn = self.cycle_turns > 1;
+        if self.memory.is_some() && is_after_first_turn {
             self.watch_files(&mut drawn.plan, FileWatch::WithoutWrites);
         }
         ChosenRun::blind(drawn)
@@ -405,6 +429,7 @@ impl Steering {
 
     /// Returns a run that only walks. `None` if the soak has no scripts, or its system cannot walk.
     fn walk(&self, seed: u64) -> Option<ChosenRun> {
+        // Begin with the usual plan, as the opening does.
         let mut drawn = self.swarm.opening(seed);
         let plan = &mut drawn.plan;
         if !plan.faults.has_scripts() || !plan.can_walk() {
@@ -415,14 +440,14 @@ impl Steering {
         // The time can grow unless the user has set `--time`.
         if plan.time.can_grow {
             let time = WALK_TIME
-                .max(self.least_load())
+                .max(self.least_load_time())
                 .min(self.time_for_scenarios());
             plan.time.length = Time(time);
             plan.time.most = time;
         }
 
-        // Other runs of the soak have the kinds of fault that the walk leaves out. Mark the faults
-        // as drawn, so that this run is not required to have every kind.
+        // A run must normally inject every kind of fault in its plan. The walk leaves some kinds to
+        // the soak's other runs. So mark the kinds as the soak's choice, which lifts that demand.
         plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: true,
             ..DrawnParts::default()
@@ -435,6 +460,7 @@ impl Steering {
         let ladder = match self.ladder.take() {
             Some(ladder) => ladder,
             None => {
+                // The ladder's number selects its node, its kind of fault and its load.
                 let number = self.among_shards(self.memory.as_ref()?.ladders as usize);
                 self.memory.as_mut()?.ladders += 1;
                 Ladder::begin(
@@ -448,7 +474,7 @@ impl Steering {
         let schedule = schedules::explore(self.swarm.usual(), &ladder.outages(), self.pace())?;
         let lead = ladder.lead();
         self.explorations += 1;
-        self.steer(seed, &lead, schedule, Intent::Explore(ladder))
+        self.run_with_lead(seed, &lead, schedule, Intent::Explore(ladder))
     }
 
     /// Returns the best aimed run that is possible. `ranking` proposes *attacks*, each a lead with
@@ -462,19 +488,22 @@ impl Steering {
         let (run, has_untried_pair) = ranked.into_iter().find_map(|attack| {
             let schedule = schedules::attack(usual, &attack, pace, &mut rng)?;
             let intent = Intent::Aim(attack.lead.clone());
-            let run = self.steer(seed, &attack.lead, schedule, intent)?;
+            let run = self.run_with_lead(seed, &attack.lead, schedule, intent)?;
             Some((run, attack.has_untried_pair()))
         })?;
 
+        // Every pair of a moment and a fault in this run may have been tried before.
         if !has_untried_pair {
-            self.stale_turns += 1;
-            if !self.stale_turns.is_multiple_of(REPETITION_PERIOD) {
+            self.repeating_turns += 1;
+            if !self.repeating_turns.is_multiple_of(REPETITION_PERIOD) {
                 return None;
             }
         }
         Some(run)
     }
 
+    /// Returns the next drill of this kind, or `None` if none is waiting or it is not possible. A
+    /// drill is written as a `Playlist`, a list of scripts.
     fn drill(&mut self, seed: u64, kind: DrillKind) -> Option<ChosenRun> {
         let drill = self.drills.take(kind)?;
         let lead = drill.lead.clone();
@@ -482,24 +511,28 @@ impl Steering {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let usual = self.swarm.usual();
         let playlist = drill.write_scripts(usual, &mut rng)?;
-        let time = (!usual.time.can_grow).then_some(usual.time.length);
+        let fixed_time = (!usual.time.can_grow).then_some(usual.time.length);
 
-        // A drill needs the same full load as an aimed run. `steer` builds that, but takes a
-        // schedule and not scripts. So give it a stand-in with the faults of the scripts, and put
+        // A drill needs the same full load as an aimed run. `run_with_lead` builds that, but takes
+        // a schedule and not scripts. So give it a stand-in with the faults of the scripts, and put
         // the scripts in its place afterwards.
-        let outline = usual.with_playlist(playlist.clone(), time).load_schedule();
+        let outline = usual
+            .with_playlist(playlist.clone(), fixed_time)
+            .load_schedule();
         let stand_in = SteeredSchedule {
             faults: outline.ok()?.faults,
             length: usual.time.length.0,
         };
-        let run = self.steer(seed, &lead, stand_in, Intent::Aim(lead.clone()))?;
+        let run = self.run_with_lead(seed, &lead, stand_in, Intent::Aim(lead.clone()))?;
         Some(ChosenRun {
-            plan: run.plan.with_playlist(playlist, time),
+            plan: run.plan.with_playlist(playlist, fixed_time),
             schedule: None,
             ..run
         })
     }
 
+    /// Returns the run for a stretch. `None` if the soak cannot aim, `--time` has fixed the length
+    /// of runs, or the system does not allow this stretch.
     fn stretch(&self, seed: u64, stretch: Stretch) -> Option<ChosenRun> {
         let usual = self.swarm.usual();
         if self.memory.is_none() || !usual.time.can_grow {
@@ -534,9 +567,10 @@ impl Steering {
         })
     }
 
-    /// Returns a run with the load of `lead` and these faults. `None` if that is not possible, as
-    /// after a change to the manifest.
-    fn steer(
+    /// Returns a run with the load of `lead` and these faults, in which the writes of the lead's
+    /// node are watched too. `None` if that is not possible: the lead may come from an earlier
+    /// soak, and the manifest may have changed since.
+    fn run_with_lead(
         &self,
         seed: u64,
         lead: &MomentLead,
@@ -568,17 +602,19 @@ impl Steering {
         }
     }
 
-    /// Converts an index within this shard to an index among all shards.
-    fn among_shards(&self, place: usize) -> usize {
-        place * self.shard_count + self.shard
+    /// Converts an index within this shard to an index among all shards, so that no two shards make
+    /// the same choice. With three shards, the second has the indices 1, 4, 7, and so on.
+    fn among_shards(&self, index: usize) -> usize {
+        index * self.shard_count + self.shard
     }
 
+    /// Returns the times of exploring and aimed runs, fitted to the measured speed of the system.
     fn pace(&self) -> SteeringPace {
         let restart_ms = self.memory.as_ref().map_or(0, |it| it.restart_ms);
         SteeringPace::new(
             self.swarm.usual(),
             Duration::from_millis(restart_ms),
-            self.least_load(),
+            self.least_load_time(),
         )
     }
 
@@ -607,27 +643,29 @@ impl Steering {
     /// been reached yet, the last run has reached a new one, and there is time. Otherwise the
     /// opening ends, and a short soak gets `SHORT_CYCLE`.
     ///
-    /// With `--faults all`, such a run takes minutes, and half of them go to random faults. A second one
-    /// would leave a short soak no time to aim, so the missing scenarios are left to blind runs.
+    /// With `--faults all`, the opening is never repeated. One run then takes minutes, and spends
+    /// half of its time on random faults. A second would leave a short soak no time to aim, so the
+    /// missing scenarios are left to blind runs.
     fn advance_opening(&mut self, scenarios: &[ScenarioReport]) {
         let Some(reached) = &mut self.opening else {
             return;
         };
         let with = |result| scenarios.iter().filter(move |it| it.result == result);
 
-        let before = reached.len();
+        let reached_before = reached.len();
         reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
         let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
         let passed = self.limit - self.time_left;
         // Repeat the opening only if a second run like the first would fit into its share.
         let is_too_long =
             self.swarm.usual().faults.has_all_kinds || 2 * passed > self.limit / OPENING_DIVISOR;
-        if !is_complete && !is_too_long && reached.len() > before {
+        if !is_complete && !is_too_long && reached.len() > reached_before {
             return;
         }
 
         self.opening = None;
-        if CYCLE.len() as u32 * self.next_run_time().unwrap_or(passed) > self.time_left {
+        let cycle_time = CYCLE.len() as u32 * self.next_run_time().unwrap_or(passed);
+        if cycle_time > self.time_left {
             self.extra_turns = SHORT_CYCLE.into();
         }
     }
@@ -662,38 +700,47 @@ impl Steering {
         };
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
-        // The run's moments, grouped by their leads.
-        let groups = sightings::collect(&run.plan, report, &run.load(), &run.intent);
+        let moments_by_lead =
+            sightings::collect(&run.plan, report, &run.load_choice(), &run.intent);
         // Take drills only from an exploring run, which is sure to have the full load. It also
         // usually has the small thresholds that the manifest lists under `[vary]`, which make new
         // segments and snapshots frequent.
         if let Intent::Explore(ladder) = &run.intent {
-            self.drills.add(&groups, &ladder.lead().node);
+            self.drills.add(&moments_by_lead, &ladder.lead().node);
         }
 
+        // Add the moments to the memory. New kinds of file operation after an outage suggest that
+        // the node has installed a snapshot, so they decide whether the ladder goes on.
         let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
-        let leads_with_new_calls =
-            learning::learn(memory, &run.plan, report, &run.intent, groups, can_repeat);
+        let leads_with_new_calls = learning::learn(
+            memory,
+            &run.plan,
+            report,
+            &run.intent,
+            moments_by_lead,
+            can_repeat,
+        );
         if let Intent::Explore(ladder) = &run.intent {
             self.ladder = ladder.next(report, &leads_with_new_calls);
         }
 
         // Another shard may use the same folder.
         if self.shard_count > 1
-            && let Some(other) = MomentMemory::read(&self.file)?
+            && let Some(other) = MomentMemory::read(&self.memory_file)?
         {
             memory.join(other);
         }
-        memory.write(&self.file)
+        memory.write(&self.memory_file)
     }
 }
 
 /// Gives a soak the virtual network (`Switch`) if it has time for the stretches, and this host
-/// allows it. Two stretches delay or drop packets, which the proxies that a built-in system gets by
-/// default cannot do.
+/// allows it. By default, the nodes of a built-in system talk through proxies. These cannot delay
+/// or drop packets, which two of the three stretches need.
 pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
     let system = &mut plan.system;
     let would_get_proxies = system.net == NetKind::Auto && system.info.is_built_in();
+    // In a short soak, the first stretch is due halfway, and must fit into the second half.
     let has_stretches = plan.faults.is_default && plan.time.can_grow && limit / 2 >= STRETCH_TIME;
     if would_get_proxies && has_stretches && (netns::is_inside() || netns::probe().is_ok()) {
         system.net = NetKind::Switch;

@@ -2,15 +2,21 @@
 //! steps of one scenario. The result has the scripts of the whole run, and up to three *suspects*:
 //! single scripts that may have caused the failure, and are tried first.
 //!
-//! A run had its faults either from scripts (its `playlist`), or from a *schedule*, which gives
-//! each fault a time. A schedule is cut into scripts.
+//! There are three kinds of failed run:
+//!
+//! | its faults came from | function | the suspects are |
+//! |---|---|---|
+//! | scripts (its `playlist`) | `of_rounds` | the scripts of the rounds that the report blames |
+//! | scripts whose commands no heal undoes | `as_played` | none |
+//! | a *schedule*, which gives each fault a time | `of_schedule` | the parts of the schedule around the violation |
 //!
 //! A suspect must fail while the bug exists, and pass once it is fixed. Two rules see to that:
 //!
-//! - The script is *required*. If a wait runs out or a fault has no effect, the round is played
-//!   again, and the verdict is unknown if no round is completed. Otherwise a replay could pass
-//!   without testing anything.
-//! - So a step that a fixed system may never complete is dropped, or marked `--optional`.
+//! - The script is *required*, the opposite of optional. Its round must be *completed*: no wait
+//!   runs out, and each fault has an effect. Otherwise the round is played again, and the verdict
+//!   is unknown if no round is completed. Without this rule, a replay could pass and test nothing.
+//! - A step that a fixed system may never complete is dropped, or marked `--optional`. Without this
+//!   rule, the first would keep the verdict unknown forever.
 //!
 //! For example, if the failing round ran out of time in its second step:
 //!
@@ -38,7 +44,7 @@ use tribunal_terminal::exit::Conclusion;
 
 use crate::shrink::candidates::remove_idle_steps;
 
-/// The most suspects. The whole list of scripts is a better try than a fourth guess.
+/// The maximum number of suspects. After three, a repetition of the whole run is the better try.
 pub const SUSPECTS_MAX: usize = 3;
 
 /// The time for the pause before a round and the check after it, on a small system.
@@ -100,9 +106,11 @@ impl FailedScripts {
         Ok(found)
     }
 
-    /// Returns the scripts exactly as they were played, without suspects. A round may need the
-    /// commands of an earlier one, or fail only because it repeats its own. So none is tried by
-    /// itself, or more often.
+    /// Returns the scripts exactly as they were played, each with its real number of rounds.
+    ///
+    /// There are no suspects, because a suspect is played alone and many times. Alone, a script may
+    /// lack the changes that the commands of an earlier script made. In an extra round, it may fail
+    /// only because its own commands have already run.
     fn as_played(scripts: &[Script], report: &SavedReport) -> FailedScripts {
         let mut all = Vec::new();
         for rounds in report
@@ -144,7 +152,8 @@ impl FailedScripts {
             // it is the likeliest suspect, require it in `all` too, so that a repetition of the
             // whole run cannot pass without it.
             let mut rounds_of_script = report.rounds.iter().filter(|it| it.script == round.script);
-            if rounds_of_script.any(RoundReport::is_met) {
+            let was_ever_completed = rounds_of_script.any(RoundReport::is_met);
+            if was_ever_completed {
                 let is_likeliest = found.suspects.is_empty();
                 if is_likeliest {
                     found.all[round.script - 1].is_optional = false;
@@ -157,15 +166,16 @@ impl FailedScripts {
                 // wrong, if the violation is an outage, or if the load ended during this round. Its
                 // wait then stays.
                 let may_be_failed_failover = round.cut_short || is_outage(report);
-                let needs_failovers = promises_failover && may_be_failed_failover;
-                relax_incomplete_steps(&mut script, round, needs_failovers);
+                let keeps_failover_waits = promises_failover && may_be_failed_failover;
+                relax_incomplete_steps(&mut script, round, keeps_failover_waits);
             }
             remove_skipped_faults(&mut script, round, plan.system.nodes);
 
             let mut time = usual_time(round);
             if script.is_fresh {
-                // Each fresh round is a run of its own, so add the time before and after the round.
-                // `from_ms` counts from the start of that run's history.
+                // Each round of a *fresh* script is a separate run, on new nodes. So add the time
+                // before and after the round. `from_ms` counts from the start of that run's
+                // history.
                 time += Duration::from_millis(round.from_ms) + END_OF_RUN;
             }
             found.add(script, time, round.from_ms);
@@ -177,18 +187,18 @@ impl FailedScripts {
     /// violation.
     fn of_schedule(plan: &Plan, report: &SavedReport) -> anyhow::Result<FailedScripts> {
         let schedule = plan.load_schedule()?;
-        let load = report.load_time().unwrap_or(plan.time.length.0);
+        let load_time = report.load_time().unwrap_or(plan.time.length.0);
         let mut faults = schedule.faults;
-        faults.retain(|fault| fault.at <= load);
+        faults.retain(|fault| fault.at <= load_time);
 
-        // Cut the schedule into short ranges of faults, of any length.
-        let shortest_part = Duration::ZERO;
-        let parts = split_evenly(&faults, shortest_part);
+        // Cut the schedule into short *parts*, each a range of consecutive faults.
+        let part_time_min = Duration::ZERO;
+        let parts = split_evenly(&faults, part_time_min);
         let mut scripts = Vec::new();
         for part in &parts {
             let from = faults[part.start].at;
             let script = script_of(&faults[part.clone()], from);
-            scripts.push(with_trigger_limit(script, plan, load - from));
+            scripts.push(with_trigger_limit(script, plan, load_time - from));
         }
 
         let mut found = FailedScripts {
@@ -199,22 +209,24 @@ impl FailedScripts {
         // the same, so the parts can stay separate. Otherwise the faults keep their times, so the
         // whole schedule becomes one script.
         if !plan.is_paced() {
-            let mut whole = with_trigger_limit(script_of(&faults, Duration::ZERO), plan, load);
-            whole.steps.push(Step::Sleep(load));
+            let mut whole = with_trigger_limit(script_of(&faults, Duration::ZERO), plan, load_time);
+            whole.steps.push(Step::Sleep(load_time));
             found.all = vec![whole];
         }
-        // A schedule's `last` fault keeps a few nodes down at the end of the run. Keep it only for
-        // an outage, since only liveness is checked under it.
-        let last = schedule.last.filter(|_| is_outage(report));
-        found.all.extend(last.as_ref().map(minority_down));
 
-        // The report ranks the faults around the violation. A fault's id is its position in the
-        // schedule. A fault that is in no part is taken to be the `last` fault.
+        // A schedule may end with a *final fault*, which keeps a minority of the nodes down. Keep
+        // it only for an outage, since only liveness is checked under it.
+        let final_fault = schedule.last.filter(|_| is_outage(report));
+        found.all.extend(final_fault.as_ref().map(minority_down));
+
+        // The report ranks the faults around the violation, and the part of each is a suspect. A
+        // fault's id is its position in `faults`. The final fault is not in that list, so it is the
+        // suspect for any id outside the parts, and for a missing id.
         for fault in report.circumstances().iter().flat_map(|it| &it.faults) {
             let id = fault.id.unwrap_or(u64::MAX) as usize;
             let script = match parts.iter().position(|part| part.contains(&id)) {
                 Some(index) => Some(scripts[index].clone()),
-                None => last.as_ref().map(minority_down),
+                None => final_fault.as_ref().map(minority_down),
             };
             let lasts = faults.get(id).map(|it| it.lasts).unwrap_or_default();
             if let Some(script) = script {
@@ -238,12 +250,13 @@ impl FailedScripts {
 }
 
 impl Suspect {
+    /// Returns the number of rounds that probably fit into `time`.
     pub fn rounds_in(&self, time: Duration) -> u32 {
         time.div_duration_f64(self.round_time) as u32
     }
 
-    /// Rewrites the script to name nodes by their roles, going by the leader at the time of the
-    /// round.
+    /// Replaces the names of nodes in the script with their roles. If n2 led when the round began,
+    /// the script then hits the leader in place of n2.
     fn cast_in_roles(&mut self, plan: &Plan, report: &SavedReport) {
         let leaders = report.leaders.iter();
         let earlier = leaders.filter(|it| it.from_ms <= self.began_ms);
@@ -328,14 +341,16 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
 }
 
 /// Cuts off the steps that the round did not complete, or makes them optional. The failure did not
-/// need them, so no later round has to complete them. If `needs_failovers`, the waits for other
-/// nodes to take over stay as they are.
-fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
+/// need them, so no later round has to complete them. If `keeps_failover_waits`, the waits for
+/// other nodes to take over stay as they are.
+fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, keeps_failover_waits: bool) {
     let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
-    // A round whose wait ran out has shown how far the script gets, so drop the later steps. A
-    // round is `cut_short` if the load ended during it, as after a violation. It might have
-    // completed its later steps, so it keeps them. Nothing suggests that its faults cannot take
-    // effect, so these also stay required.
+    // A round is incomplete for one of two reasons:
+    //
+    // - A wait ran out. That shows how far the script gets, so drop the later steps.
+    // - The load ended during the round, as it does after a violation (`cut_short`). The round
+    //   might have completed its later steps, so keep them. Nothing suggests that their faults
+    //   cannot take effect, so only their waits become optional.
     if !round.cut_short {
         script.steps.truncate(begun.max(1));
     }
@@ -344,7 +359,7 @@ fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, needs_failov
     let completed = round.missed_step.unwrap_or(begun).saturating_sub(1);
     for step in script.steps.iter_mut().skip(completed) {
         match step {
-            Step::Await(wait) if wait.condition.is_takeover() && needs_failovers => {}
+            Step::Await(wait) if wait.condition.is_takeover() && keeps_failover_waits => {}
             // `await survivors` checks the contract's promise that the remaining nodes serve. It
             // takes no `--optional`, so it is always required. Any other wait becomes optional.
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
@@ -354,8 +369,9 @@ fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, needs_failov
     }
 }
 
-/// Lets faults wait for their trigger points for the `rest` of the load, as they do in a schedule
-/// without checks between its faults.
+/// Makes the faults of a script wait for their trigger points as long as in the failed run. Unless
+/// that run was paced, a fault could wait for the `rest` of the load, counted from the script's
+/// start.
 fn with_trigger_limit(mut script: Script, plan: &Plan, rest: Duration) -> Script {
     let faults = script.steps.iter_mut().filter_map(Step::fault_mut);
     for fault in faults.filter(|it| it.after.is_some() && !plan.is_paced()) {

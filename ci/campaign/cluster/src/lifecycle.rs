@@ -11,8 +11,8 @@
 //!
 //! This module treats every system as a `Stack`: a list of services. A manifest with `[node]`, or a
 //! built-in system, is a list of one. Rules that apply only to several services or to containers
-//! check `SystemInfo::is_composed`. The form of a manifest still decides its names, its networks,
-//! and whether random faults may overlap within a service.
+//! check `SystemInfo::is_composed`. Outside this module, `[node]` and a list of one service still
+//! differ: in their names, their networks, and whether random faults may overlap within a service.
 //!
 //! Most methods are on `LiveCluster`, the handle on the running nodes. Its field `host` controls
 //! their processes and disks, and `run.system` is the adapter that probes them.
@@ -68,6 +68,7 @@ pub struct Lifecycle {
     restarts: Restarts,
 }
 
+/// The supervisor of the nodes' processes on this host, and how it starts each node.
 pub struct LocalProcesses {
     pub supervisor: Arc<Supervisor>,
     pub by_node: BTreeMap<Node, (NodeCommand, NodeSetup)>,
@@ -76,10 +77,10 @@ pub struct LocalProcesses {
 impl Lifecycle {
     pub fn new(plan: &Plan, plans: Arc<[NodePlan]>, local: Option<LocalProcesses>) -> Lifecycle {
         let system = &plan.system;
-        // There are no clients only if the workload consists of the user's tests, and there are
-        // none.
+        // A workload may consist only of the user's tests, and the user may have given none.
+        let has_generated_load = !plan.load.workload.has_only_tests();
         Lifecycle {
-            has_clients: plan.load.has_tests || !plan.load.workload.has_only_tests(),
+            has_clients: plan.load.has_tests || has_generated_load,
             info: system.info.clone(),
             stack: system.services(),
             plans,
@@ -208,8 +209,9 @@ impl LiveCluster {
     /// Notes that the cluster serves for the first time.
     fn end_first_start(&self) {
         // The harness cannot intercept writes through `io_uring`, so a disk that is prepared for
-        // faults refuses it. If the node then fails, `restarts` tries again with `io_uring`
-        // allowed. These nodes serve in spite of a refusal, so they need no such second try.
+        // faults refuses it. If the node then fails, `restarts` starts it again with `io_uring`
+        // allowed. But a node that was refused and serves now can do without. So `restarts` must
+        // not blame a later failure of that node on the refusal.
         let was_refused_io_uring = |node: &Node| {
             self.host
                 .disk(*node)
@@ -218,20 +220,24 @@ impl LiveCluster {
         let refused = self.nodes().into_iter().filter(was_refused_io_uring);
         self.restarts().end_first_start(refused.collect());
 
-        // Treat the containers' files as synced. A container's entry point writes its initial
-        // files, as a manifest's `prepare` commands do for other nodes, and few entry points sync
-        // them.
         if self.lifecycle.info.containers.is_some() {
-            if let Some(recorder) = self.recorder() {
-                return recorder.assume_sync();
-            }
-            for disk in self
-                .nodes()
-                .into_iter()
-                .filter_map(|node| self.host.disk(node))
-            {
-                disk.assume_sync();
-            }
+            self.assume_initial_files_synced();
+        }
+    }
+
+    /// Treats all files so far as synced, so that no power loss undoes the set-up of a container.
+    /// Its entry point writes its initial files, as a manifest's `prepare` commands do for other
+    /// nodes, and few entry points sync them.
+    fn assume_initial_files_synced(&self) {
+        if let Some(recorder) = self.recorder() {
+            return recorder.assume_sync();
+        }
+        for disk in self
+            .nodes()
+            .into_iter()
+            .filter_map(|node| self.host.disk(node))
+        {
+            disk.assume_sync();
         }
     }
 }

@@ -4,7 +4,13 @@
 //! The nemesis knows no system, and sees a cluster only through the traits `Cluster` and
 //! `Administration`, where their methods are documented. `LiveCluster` implements both, mostly by
 //! passing a call on to the system's adapter (`run.system`), to the processes (`host`) or to the
-//! network (`links`). A `NodePlan` has the addresses and the data folder of one node.
+//! network (`links`).
+//!
+//! A `Plan` has the options of the whole run, and a `NodePlan` the addresses and the data folder of
+//! one node. A node's *status* is its response to the probe, such as whether it leads.
+//!
+//! This file has the commands that start a node, then the requests for statuses, and then the two
+//! traits. The child modules add changes of members, the step `start`, and changes of version.
 
 mod members;
 mod starts;
@@ -48,13 +54,18 @@ use super::run_state::RunState;
 use super::workers::has_timed_out;
 use super::{commands, quiet_period};
 
-/// The time to wait for the other nodes' statuses once a leader is known.
+/// The time, from the requests on, for which the other nodes' statuses are awaited if one node
+/// reports that it leads. Another may lead in a later term.
 const LEADER_GRACE: Duration = Duration::from_millis(500);
 
-/// The time limit for questions about short-lived states, such as an open transaction.
-const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
+/// The time limit for a status that is to show open transactions, which are soon over.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_millis(50);
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that the connection of a poll gets to close.
+const CLOSING_TIME: Duration = Duration::from_millis(50);
+
+/// The interval at which a node's process is checked for an exit, between two polls.
+const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A handle on the running nodes, through which faults are injected and statuses are read.
 pub struct LiveCluster {
@@ -69,16 +80,16 @@ pub struct LiveCluster {
     /// The nodes among which the leader is looked for, if a fault targets `leader` without naming a
     /// service.
     electorate: Vec<Node>,
-    /// The services that each node needs at its start. A node that is restarted after every failure
-    /// needs none, because it keeps trying.
+    /// The services that must be up before each node is started. A node that is restarted whenever
+    /// it exits has none: it simply fails and starts again until they are up.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
     pub(crate) lifecycle: Lifecycle,
-    /// The command that installs a third-party system.
+    /// The command that installs a third-party system, as a hint for the user.
     pub needs: Option<String>,
     /// True if clients ignore their rate while a fault waits for an event.
     has_bursts: bool,
-    /// A lock for each node. Polls share it, and a fault on the node's clients holds it
-    /// exclusively.
+    /// A lock for each node. Polls share it. A fault on the links between the node and its clients
+    /// holds it exclusively, because a poll that such a fault hits must not count as its effect.
     poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
     /// The periods during which each node ran each version of its program.
     version_spans: Mutex<Vec<VersionSpan>>,
@@ -88,7 +99,7 @@ pub struct LiveCluster {
 #[derive(Clone, Copy, PartialEq)]
 enum WaitFor {
     AllNodes,
-    /// Once a node has reported that it leads, the others get only `LEADER_GRACE`.
+    /// Once a node has reported that it leads, the wait ends at `LEADER_GRACE`.
     Leader,
 }
 
@@ -151,6 +162,7 @@ impl LiveCluster {
         // Only a system with a manifest can report assertions, and the command `crashes` does not
         // read them.
         let has_manifest = self.run.system.described_in().is_some();
+        // Only that command has a recorder of file calls.
         let is_for_crashes = self.recorder().is_some();
         let reports_assertions = has_manifest && !is_for_crashes;
         commands::node_command(&*self.run.system, plan, reports_assertions)
@@ -211,15 +223,16 @@ impl LiveCluster {
                         status = cluster.status(plan).await.ok();
                     }
 
-                    // A running node that does not respond may still lead, so record nothing for
-                    // it.
+                    // To `record`, a missing status means that the process is gone. A running node
+                    // that does not respond is in an unknown state, and may even lead, so skip it.
                     if status.is_some() || !cluster.is_running(plan.node) {
                         let answered = cluster.run.recorder.started().elapsed();
                         record(&mut state.lock(), plan.node, asked..answered, status);
                     }
 
-                    // Keep the lock until the connection of the probe has had time to close.
-                    sleep(POLL_INTERVAL).await;
+                    // Keep the lock a little longer. Otherwise a fault could cut the poll's
+                    // connection as it closes, and count that as an effect.
+                    sleep(CLOSING_TIME).await;
                     drop(permit);
                     cluster.await_next_poll(plan.node, asked + pause).await;
                 }
@@ -237,7 +250,7 @@ impl LiveCluster {
     /// is reported at once.
     async fn await_next_poll(&self, node: Node, due: Duration) {
         while self.run.recorder.started().elapsed() < due && self.is_running(node) {
-            sleep(POLL_INTERVAL).await;
+            sleep(EXIT_CHECK_INTERVAL).await;
         }
     }
 
@@ -303,6 +316,7 @@ impl LiveCluster {
         self.with_lines(node, why, &log_tail(self.last_lines(node), LINES))
     }
 
+    /// Like `with_log_tail`, but the caller has chosen the `last` lines.
     pub(crate) fn with_lines(&self, node: Node, why: &str, last: &[String]) -> String {
         let log = self.plan(node).map(|plan| plan.data.with_file_name("log"));
         let log = log.unwrap_or_default();
@@ -324,6 +338,8 @@ impl LiveCluster {
         answer.map_err(|error| error.to_string())
     }
 
+    /// Returns whether the harness can send the node an operation. That takes a driver, which a run
+    /// of only the user's tests lacks, and a node of a service that gets clients.
     fn can_ask_as_client(&self, node: Node) -> bool {
         !self.run.entry.has_only_tests() && self.run.has_clients(node)
     }
@@ -386,7 +402,8 @@ impl Cluster for LiveCluster {
 
     /// Notes that a node has outlived a fault that may still make it exit.
     fn note_survivor(&self, node: Node) {
-        // Without a client to probe it, a node that is about to exit still looks healthy.
+        // Without a client to probe it, a node that is about to exit still looks healthy. So blame
+        // the fault for an exit that comes soon after the heal.
         if !self.can_ask_as_client(node) {
             self.restarts().allow_late_exit(node);
         }
@@ -442,7 +459,7 @@ impl Cluster for LiveCluster {
         Box::pin(async {
             let nodes = self.nodes();
             let statuses = self
-                .statuses_within(&nodes, ROLE_TIMEOUT, WaitFor::AllNodes)
+                .statuses_within(&nodes, TRANSACTIONS_TIMEOUT, WaitFor::AllNodes)
                 .await
                 .into_iter();
             let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
@@ -460,6 +477,8 @@ impl Cluster for LiveCluster {
             if !self.can_ask_as_client(node) {
                 return Ok(());
             }
+
+            // The node is ready. Send it one operation of the workload, as a client would.
             let RunState { plans, options, .. } = &*self.run;
             let probe = self.run.workload().probe();
             let mut client = self.run.system.client(self.plan(node)?, plans, options);

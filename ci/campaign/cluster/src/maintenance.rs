@@ -1,7 +1,11 @@
-//! Runs the commands of `[maintenance]` during the load, and just before a node crashes.
+//! Runs the commands of the manifest's `[maintenance]`, such as a compaction or a snapshot:
 //!
-//! These commands are not faults. A command may fail while its node is broken, so a failure is an
-//! error only on a healthy cluster.
+//! - `try_all` runs each once on the healthy cluster. Only there is a failure an error, because a
+//!   command may fail while its node is broken.
+//! - `run_during_load` starts them at random times.
+//! - `begin_before_crash` starts one just before a node crashes, so that the crash interrupts it.
+//!
+//! These commands are not faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,11 +31,11 @@ const PAUSE: std::ops::Range<f64> = 0.2..2.0;
 /// The share of crashes that are preceded by a maintenance command.
 const SHARE_OF_CRASHES: f64 = 2.0 / 3.0;
 
-/// The delay of such a crash, as a multiple of the command's last duration. The first part of that
-/// duration is only the start-up of its program.
+/// The delay of such a crash, as a multiple of the command's last duration. The range does not
+/// begin at 0, because the command's program has to start before the node does any work.
 const CRASH_MOMENT: std::ops::Range<f64> = 0.3..1.3;
 
-/// The longest delay of a crash. The delay is part of the fault's time.
+/// The longest delay of a crash. It is short, because the delay uses up the time of the fault.
 const CRASH_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// The number of executions of one command whose times the report keeps. It is enough for a load of
@@ -56,7 +60,7 @@ pub struct Maintenance {
 struct State {
     counts: BTreeMap<String, MaintenanceCounts>,
     /// The duration of each command when it last succeeded.
-    times: BTreeMap<String, Duration>,
+    last_durations: BTreeMap<String, Duration>,
     /// The nodes at which a command is running.
     busy: BTreeSet<Node>,
 }
@@ -118,6 +122,7 @@ impl Maintenance {
     pub async fn run_during_load(&self) {
         *self.tasks.lock() = Some(JoinSet::new());
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        // Without any commands, the loop is skipped. Otherwise it never ends.
         while let Some(name) = self.names.choose(&mut rng) {
             sleep(Duration::from_secs_f64(rng.random_range(PAUSE))).await;
             let nodes = &self.nodes[name];
@@ -131,7 +136,8 @@ impl Maintenance {
         self.tasks.lock().take();
     }
 
-    /// See [`tribunal_nemesis::Cluster::begin_maintenance`].
+    /// May start a command on nodes that are about to crash, and then waits until the crash is due.
+    /// Returns its name. This implements [`tribunal_nemesis::Cluster::begin_maintenance`].
     pub async fn begin_before_crash(&self, nodes: &[Node], seed: u64) -> Option<String> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let mut names: Vec<&String> = self.names.iter().collect();
@@ -141,13 +147,12 @@ impl Maintenance {
         if !rng.random_bool(SHARE_OF_CRASHES) {
             return None;
         }
-        // `count` makes sure that the command is started on every node, where `any` would stop
-        // early.
-        if nodes.iter().filter(|node| self.begin(name, **node)).count() == 0 {
+        let started_count = nodes.iter().filter(|node| self.begin(name, **node)).count();
+        if started_count == 0 {
             return None;
         }
 
-        let usual = self.state.lock().times.get(name).copied();
+        let usual = self.state.lock().last_durations.get(name).copied();
         let delay = usual
             .unwrap_or_default()
             .mul_f64(rng.random_range(CRASH_MOMENT));
@@ -219,7 +224,7 @@ impl Maintenance {
 
             if done.is_ok() {
                 state.counts_of(&name).ok += 1;
-                state.times.insert(name, began.elapsed());
+                state.last_durations.insert(name, began.elapsed());
             } else {
                 state.counts_of(&name).failed += 1;
             }

@@ -9,6 +9,10 @@
 //!   would erase its earlier assertions. Each new file is therefore moved away at once.
 //! - Requests for a *quiet period*. A test command can ask that all faults stop for some seconds.
 //!
+//! `OutputWatch::start` spawns the threads, which add to the shared findings. The other methods let
+//! the run query the findings so far, and report events such as a crash. `finish` returns the
+//! result.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`awaited_line`] | waits for the line that triggers a fault |
@@ -20,7 +24,7 @@
 //! | `shared_logs` | the files that several nodes name as their logs |
 //! | `stop_faults` | grants the quiet periods that commands ask for |
 //! | `tail` | reads the new lines of a growing file |
-//! | `leases` | holds up a process that opens a file |
+//! | `leases` | holds up a process that opens an SDK file, until the file is collected |
 
 pub mod awaited_line;
 #[cfg_attr(target_os = "linux", path = "outputs/leases/linux.rs")]
@@ -64,16 +68,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// leases, only frequent polls can collect that file before another process truncates it.
 const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
 
-/// The shortest interval between reads of the SDKs' files. New files must be collected at once, and
-/// reading must not delay that. With many files, `READ_SHARE_DIVISOR` limits reading to a small
-/// share of the time.
+/// The shortest interval between reads of the SDKs' files. The thread that reads them must also
+/// move new files away at once, so it reads far less often than it polls.
 const READ_INTERVAL: Duration = Duration::from_millis(200);
+/// With many files, reading takes long. The interval then grows, so that reading takes at most one
+/// part in this many of the thread's time.
 const READ_SHARE_DIVISOR: u32 = 50;
 
 /// Watches logs and assertions on background threads, until it is finished or dropped.
 #[derive(Default)]
 pub struct OutputWatch {
-    shared: Arc<WatchState>,
+    state: Arc<WatchState>,
     /// By node, the parser that turns its log lines into claims. The nodes of a service share one.
     claim_parsers: BTreeMap<Node, Arc<ProtocolWatch>>,
     /// The logs that `note_crash` must look at: those of services that may make claims in log
@@ -82,13 +87,18 @@ pub struct OutputWatch {
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
+/// The state that the threads of a watch share.
 #[derive(Default)]
 struct WatchState {
     findings: Mutex<Findings>,
+    /// The output folders in which programs write assertions.
     folders: Mutex<Vec<SdkFolder>>,
     leases: LeaseKeeper,
+    /// `None` for a system without a manifest.
     quiet_periods: Mutex<Option<QuietPeriods>>,
+    /// Set by `note_serving`, once the nodes have started.
     is_serving: AtomicBool,
+    /// Tells the threads to end.
     is_over: AtomicBool,
 }
 
@@ -141,10 +151,10 @@ impl OutputWatch {
             return Ok(watch);
         }
         watch.spawn_growth_recorder(system, plans)?;
-        // The four main built-in protocols log their claims. Keep only recent ones. Otherwise a
-        // long run would fill the table of claims, which makes the verdict unknown.
+        // The built-in Paxos, Raft, Zab and two-phase commit log their claims. The table of claims
+        // has a limit, and a run that reaches it is unknown. So keep only their recent claims.
         if info.conventions.is_main_protocol {
-            watch.shared.findings.lock().claims.keeps_only_recent = true;
+            watch.state.findings.lock().claims.keeps_only_recent = true;
             let logs =
                 NodeLogs::for_claims(system, plans, Arc::new(ProtocolWatch::of_main_protocol()));
             watch.spawn_log_reader(Arc::new(Mutex::new(logs)))?;
@@ -167,7 +177,7 @@ impl OutputWatch {
             watch.watch_assertions(program, &folder);
         }
 
-        *watch.shared.quiet_periods.lock() = Some(QuietPeriods::create(run)?);
+        *watch.state.quiet_periods.lock() = Some(QuietPeriods::create(run)?);
         watch.repeat("quiet-periods", |state| {
             thread::sleep(POLL_INTERVAL);
             if let Some(periods) = &mut *state.quiet_periods.lock() {
@@ -178,26 +188,28 @@ impl OutputWatch {
         // Read the logs on separate threads, because patterns can be slow and must not delay the
         // files of the SDKs.
         for service in manifest.says.services() {
-            let shared = SharedLogs::new(system, plans);
-            let mut plans = plans.to_vec();
-            plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
+            let shared_logs = SharedLogs::new(system, plans);
+            let mut service_plans = plans.to_vec();
+            service_plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
             let protocol = Arc::new(ProtocolWatch::new(
                 service,
-                &mut watch.shared.findings.lock().claims,
+                &mut watch.state.findings.lock().claims,
             ));
-            watch
-                .claim_parsers
-                .extend(plans.iter().map(|plan| (plan.node, Arc::clone(&protocol))));
+            watch.claim_parsers.extend(
+                service_plans
+                    .iter()
+                    .map(|plan| (plan.node, Arc::clone(&protocol))),
+            );
 
             let logs = service
                 .program()
-                .and_then(|it| NodeLogs::new(it, system, &plans, protocol, shared));
+                .and_then(|it| NodeLogs::new(it, system, &service_plans, protocol, shared_logs));
             let Some(logs) = logs else {
                 continue;
             };
 
             // Register the patterns, so that the report also lists those that never match.
-            logs.declare(&mut watch.shared.findings.lock());
+            logs.declare(&mut watch.state.findings.lock());
             let logs = Arc::new(Mutex::new(logs));
             let makes_claims_in_files = service.program().is_some_and(|program| {
                 let has_log_files = !program.logs.is_empty();
@@ -239,13 +251,14 @@ impl OutputWatch {
         })
     }
 
-    /// Repeats a step on a new thread. The step runs one last time after the watch has ended.
+    /// Repeats a step on a new thread. The step runs one last time after the watch has ended, to
+    /// read the last output.
     fn repeat(
         &self,
         name: &str,
         mut step: impl FnMut(&WatchState) + Send + 'static,
     ) -> std::io::Result<()> {
-        let state = Arc::clone(&self.shared);
+        let state = Arc::clone(&self.state);
         let thread = thread::Builder::new()
             .name(name.to_owned())
             .spawn(move || {
@@ -261,42 +274,44 @@ impl OutputWatch {
     /// Watches an output folder of the SDKs, in a run of a third-party system. `source` names its
     /// program in reports.
     pub fn watch_assertions(&self, source: String, folder: &Path) {
-        let folder = SdkFolder::new(source, folder, &self.shared.leases);
-        self.shared.folders.lock().push(folder);
+        let folder = SdkFolder::new(source, folder, &self.state.leases);
+        self.state.folders.lock().push(folder);
     }
 
     /// Reads the rest of a folder whose programs have ended. Returns whether a report may point to
     /// one of its files. The caller must then keep the folder.
     pub fn finish_assertions(&self, folder: &Path, end: WriterEnd) -> bool {
-        let mut folders = self.shared.folders.lock();
+        let mut folders = self.state.folders.lock();
         let Some(index) = folders.iter().position(|it| it.path() == folder) else {
             return false;
         };
         let folder = folders.swap_remove(index);
-        folder.finish(&self.shared.findings, end)
+        folder.finish(&self.state.findings, end)
     }
 
     /// Notes that the nodes have started. From then on, the findings record each place where
     /// lines of a log may have been missed, as when it was truncated.
     pub fn note_serving(&self) {
-        self.shared.is_serving.store(true, Ordering::Relaxed);
+        self.state.is_serving.store(true, Ordering::Relaxed);
     }
 
     /// Lets commands suspend the faults of a nemesis. Call it before that nemesis injects any
     /// fault.
     pub fn control_faults(&self, gate: FaultGate) {
-        if let Some(periods) = &mut *self.shared.quiet_periods.lock() {
+        if let Some(periods) = &mut *self.state.quiet_periods.lock() {
             periods.control(gate);
         }
     }
 
-    /// Returns whether a program has reported `setup_complete`.
+    /// Returns whether a program has reported `setup_complete` through an SDK of Antithesis.
     pub fn is_set_up(&self) -> bool {
-        self.shared.findings.lock().is_set_up
+        self.state.findings.lock().is_set_up
     }
 
+    /// Returns whether a log line or an assertion has shown a failure, or the claims break an
+    /// invariant.
     pub fn has_violation(&self) -> bool {
-        let findings = self.shared.findings.lock();
+        let findings = self.state.findings.lock();
         !findings.failures().is_empty() || findings.claims.has_violation()
     }
 
@@ -304,28 +319,25 @@ impl OutputWatch {
     /// one.
     pub fn applied_gap(&self, node: Node) -> Option<u64> {
         let service = self.claim_parsers.get(&node)?.service.as_deref();
-        self.shared
-            .findings
-            .lock()
-            .claims
-            .applied_gap(service, node)
+        self.state.findings.lock().claims.applied_gap(service, node)
     }
 
     /// Returns the positions of a node and of the most advanced node, according to the entries
     /// that they have logged as applied.
     pub fn applied_progress(&self, node: Node) -> Option<(u64, u64)> {
         let service = self.claim_parsers.get(&node)?.service.as_deref();
-        let findings = self.shared.findings.lock();
+        let findings = self.state.findings.lock();
         findings.claims.applied_progress(service, node)
     }
 
+    /// Like `has_violation`, but looks only at the claims.
     pub fn has_broken_invariant(&self) -> bool {
-        self.shared.findings.lock().claims.has_violation()
+        self.state.findings.lock().claims.has_violation()
     }
 
     /// Returns the patterns for claims that no line has matched so far.
     pub fn unmatched_patterns(&self) -> Vec<String> {
-        let findings = self.shared.findings.lock();
+        let findings = self.state.findings.lock();
         findings
             .claims
             .unmatched()
@@ -333,10 +345,11 @@ impl OutputWatch {
             .collect()
     }
 
-    /// Completes the status of a third-party node with its term.
+    /// Completes the status of a third-party node. If its probe found a term, records that as a
+    /// claim. Otherwise adds the term from the node's log.
     pub fn with_term(&self, node: Node, mut status: NodeStatus) -> NodeStatus {
         if let Some(protocol) = self.claim_parsers.get(&node) {
-            protocol.on_status(node, &mut status, &self.shared.findings);
+            protocol.on_status(node, &mut status, &self.state.findings);
         }
         status
     }
@@ -349,33 +362,34 @@ impl OutputWatch {
             .is_none_or(|it| it.asks_for_roles())
     }
 
-    /// Notes which log lines a crash has cut off. Call it before the crashed nodes start again.
+    /// Notes which log lines a crash has cut off, so that no claims are taken from them. Call it
+    /// before the crashed nodes start again, and append to those lines.
     pub fn note_crash(&self) {
         for logs in &self.logs_with_claim_files {
-            logs.lock().note_crash(&self.shared.findings);
+            logs.lock().note_crash(&self.state.findings);
         }
     }
 
     /// Forgets the votes of a node whose disk was emptied, because the node cannot remember them.
     pub fn note_empty_disk(&self, node: Node) {
-        self.shared.findings.lock().claims.forget_votes_of(node);
+        self.state.findings.lock().claims.forget_votes_of(node);
     }
 
     /// Reads everything that was written until now, and ends the watch.
     pub fn finish(&self) -> Findings {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.state.is_over.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut *self.threads.lock()) {
             if let Err(panic) = thread.join() {
                 std::panic::resume_unwind(panic);
             }
         }
 
-        for folder in std::mem::take(&mut *self.shared.folders.lock()) {
-            folder.finish(&self.shared.findings, WriterEnd::Interrupted);
+        for folder in std::mem::take(&mut *self.state.folders.lock()) {
+            folder.finish(&self.state.findings, WriterEnd::Interrupted);
         }
 
-        let mut findings = std::mem::take(&mut *self.shared.findings.lock());
-        if let Some(periods) = &mut *self.shared.quiet_periods.lock() {
+        let mut findings = std::mem::take(&mut *self.state.findings.lock());
+        if let Some(periods) = &mut *self.state.quiet_periods.lock() {
             findings.quiet_periods = periods.finish();
         }
         findings
@@ -384,6 +398,6 @@ impl OutputWatch {
 
 impl Drop for OutputWatch {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.state.is_over.store(true, Ordering::Relaxed);
     }
 }

@@ -9,7 +9,7 @@
 //! One of those totals is the *recovery rule*, which demands that a healed system serves again
 //! within a limit. The history and that rule classify a client's `Completion` differently:
 //!
-//! | completion | history | recovery rule |
+//! | `Completion` | history | the rule's `Response` |
 //! |---|---|---|
 //! | `Ok` | `ok` | `Served` |
 //! | `Refused` because of the data: a held lock, or an operation of the user's | `fail` | `Served` |
@@ -18,8 +18,12 @@
 //! | `Fail`, or any other `Refused` | `fail` | `Refused` if prompt, or else `Missing` |
 //! | `Info` | `info` | `Missing` |
 //!
-//! `is_answer` is true for the first two rows. In method names, *own* means the user's: operations,
-//! a model or clients that a manifest defines.
+//! `Served` means that the system did its work, and `is_answer` is true for those two rows.
+//! `Declined` comes from a healthy node too, but nothing was read or written. The rule's `Refused`
+//! is an error, and `Missing` is no response in time.
+//!
+//! In method names, *own* means the user's: operations, a model or clients that a manifest
+//! defines.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -84,7 +88,8 @@ pub struct RunState {
     pub header: Header,
     pub recorder: Recorder,
     pub progress: Arc<RunProgress>,
-    /// The workload's entry in the list of workloads, which describes it.
+    /// The fixed description of the workload, such as which operations are writes. The field
+    /// `workload` generates its operations.
     pub entry: &'static WorkloadInfo,
     /// Every client passes this gate before an operation. Closing it pauses the load.
     pub gate: Arc<ClientGate>,
@@ -106,13 +111,17 @@ pub struct RunState {
     meter: Mutex<LoadMeter>,
     /// The phases of the run, with their times.
     timeline: Mutex<Timeline>,
+    /// The active faults, and the operations that met each fault.
     exposure: Mutex<FaultExposure>,
     /// The recent activity of the clients, which the steps of a scenario wait for.
     observations: watch::Sender<Observations>,
-    /// The zero of `now`.
+    /// The zero of `now`. It matches the start of `recorder`, but on tokio's clock, which unit
+    /// tests can pause.
     origin: tokio::time::Instant,
     recovery: Mutex<RecoveryRule>,
+    /// The keys that the reads at the end of the round must cover.
     written_keys: Mutex<BTreeSet<Value>>,
+    /// The keys that eventual reads must cover, for a user's model.
     unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
     /// The lowest process number that was given out after the last crash.
@@ -128,11 +137,12 @@ pub struct OpenOperation<'a> {
     /// of the user's tests, which have their own limits.
     request: Option<Request>,
     began: Instant,
-    /// The kinds of fault that were active at its invocation.
+    /// The kinds of fault that were active at its invocation, or `NO_FAULT`. The meter groups
+    /// operations by them.
     conditions: Vec<String>,
-    /// The ids of the faults that were active at the invocation. `met_faults` has those that
-    /// affected the operation's node.
+    /// The ids of the faults that were active at the invocation, anywhere in the cluster.
     open_faults: Vec<u64>,
+    /// The ids of the faults that affected the operation's node at the invocation.
     met_faults: Vec<u64>,
 }
 
@@ -218,21 +228,22 @@ impl RunState {
         self.is_settle_time_up.store(is_up, Ordering::Relaxed);
     }
 
-    /// Returns whether an operation is recorded as a *final* read, which must show the settled
-    /// state. An eventual read is final only once its time is up, so a run that ends earlier has no
-    /// wrong final read.
+    /// Returns whether an operation gets the history's mark for a *final* read, which must show the
+    /// settled state.
     fn is_final_read(&self, f: &str) -> bool {
-        // The history needs the mark only for eventual reads and for a user's own model. The other
-        // checkers treat the last reads like any others, or recognise them by their time.
-        let is_due = if self.entry.is_eventual(f) {
+        let needs_mark = if self.entry.is_eventual(f) {
+            // An eventual read may be wrong until its time is up. If the run ends earlier, none of
+            // them must count.
             self.is_settle_time_up.load(Ordering::Relaxed)
         } else {
+            // Only a user's model needs the mark on other reads. The built-in checkers treat the
+            // last reads like any others, or recognise them by their time.
             self.entry.has_own_operations()
         };
-        // In the workload `jobs`, background workers must finish the submitted jobs within a
-        // deadline. If they stall, that deadline passes during the load, so final reads can occur
-        // there too.
-        is_due && (self.entry.has_jobs() || self.timeline().phase() == Phase::FinalReads)
+        // Final reads have their own phase, except in the workload `jobs`. There, background
+        // workers must finish the submitted jobs within a deadline. If they stall, that deadline
+        // passes during the load.
+        needs_mark && (self.entry.has_jobs() || self.timeline().phase() == Phase::FinalReads)
     }
 
     pub fn has_final_reads(&self) -> bool {
@@ -345,8 +356,9 @@ impl RunState {
         let met_faults = self.exposure().faults_at(&node);
 
         let Invocation { f, key, value } = invocation;
-        // Record no key for an operation on several keys, which has them in its value. Nor for a
-        // workload whose replicas converge, which has a single object.
+        // Two kinds of operation are recorded without a key. An operation on several keys has them
+        // in its value, and its `key` is null. A workload whose replicas converge has a single
+        // object.
         let has_single_object = self.entry.is_converging();
         let key = Some(key).filter(|key| **key != Value::Null && !has_single_object);
         let is_users_operation = self.entry.has_own_operations();
@@ -429,6 +441,8 @@ impl RunState {
         self.recorder
             .complete(recorded, kind, value, error, Some(&answered))
             .map_err(history_error)?;
+
+        // The history is written. The rest updates the running totals.
 
         // Another node may have responded after a redirect.
         if answered_by != asked_node {

@@ -77,8 +77,9 @@ impl ClusterStart<'_> {
             () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
 
-        // Leave out the services with `once`, which come last. They run one time during the start,
-        // such as to create a schema, and are not nodes of the run afterwards.
+        // `network.plans` has the addresses and folders of each node. Leave out those of services
+        // with `once`, which come last. They run one time during the start, such as to create a
+        // schema, and are not nodes of the run afterwards.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
         let lifecycle = Lifecycle::new(plan, network.plans, control.local);
@@ -101,6 +102,8 @@ impl ClusterStart<'_> {
         })
     }
 
+    /// Lets the system prepare its nodes. Then connects to their hosts, or creates the supervisor
+    /// that will start them as local processes.
     async fn take_control(
         &self,
         system: &Arc<dyn System>,
@@ -213,7 +216,8 @@ impl ClusterStart<'_> {
     ///
     /// - Its level, a `DiskCall`. `Sync` intercepts syncs, `Write` also writes, and `Read` also
     ///   reads. The levels compare in that order.
-    /// - Its *account*, the record of unsynced changes that a power loss discards.
+    /// - An undo log of the unsynced changes, which a power loss discards. A new disk has one, and
+    ///   `without_account` turns it off.
     /// - `with_moments`, which provides trigger points. The disk then counts all calls, and also
     ///   intercepts those that create, rename or delete files.
     ///
@@ -223,10 +227,13 @@ impl ClusterStart<'_> {
     /// 2. Scenarios choose power losses during the run: be ready for one at any trigger point.
     /// 3. Otherwise, the schedule lists the faults: take the least that they need.
     fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
+        // Case 1.
         if self.may_be_asked_for(FaultScope::Disks) {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
         }
 
+        // Case 2. Unless the schedule is from a file, a run with power losses may add some that the
+        // schedule does not list.
         let faults = &self.plan.faults;
         let may_get_unscheduled_loss = faults.may_cut_any_power()
             && !faults.is_on_demand
@@ -239,9 +246,19 @@ impl ClusterStart<'_> {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write).with_moments());
         }
 
+        self.make_disk_for_schedule(node, may_get_unscheduled_loss)
+    }
+
+    /// Case 3 of `make_disk`. Works out the undo log, the level and the trigger points, in this
+    /// order.
+    fn make_disk_for_schedule(
+        &self,
+        node: &NodePlan,
+        may_get_unscheduled_loss: bool,
+    ) -> Option<FaultyDisk> {
         // A scenario from a file may choose any node of a service. So a fault that the schedule has
         // for one of those nodes may hit this one instead.
-        let has_written_scenarios = faults.playlist.is_some();
+        let has_written_scenarios = self.plan.faults.playlist.is_some();
         let interchangeable = if has_written_scenarios {
             self.plan.system.services().service_of(node.node)?.nodes()
         } else {
@@ -252,6 +269,7 @@ impl ClusterStart<'_> {
                 .clone()
                 .any(|it| self.schedule.may_cut_power(Some(it)));
 
+        // `asks_of` returns the level that the schedule's faults need at a node, if any.
         let level_for_faults = interchangeable
             .filter_map(|it| self.schedule.asks_of(it))
             .max();
@@ -264,6 +282,7 @@ impl ClusterStart<'_> {
             (false, None) => return None,
         };
 
+        // A fault that waits for a file to be created, renamed or deleted needs those calls too.
         let mut awaited_by_faults = self.schedule.awaited_actions();
         let needs_trigger_points = level_for_soak.is_some()
             || has_written_scenarios

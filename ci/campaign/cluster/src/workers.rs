@@ -1,7 +1,14 @@
 //! Runs the workers: the clients that perform the workload's operations during the load.
 //!
-//! A worker passes the run's *gate* before each operation, so that faults can pause the load.
-//! During a *burst*, while a fault waits for an event, workers ignore their pace.
+//! Each worker is a loop, `run_worker`, which talks to one node:
+//!
+//! 1. Wait until the worker's pace allows the next operation. While a fault waits for an event, the
+//!    run may ask for a *burst*, in which workers skip this wait.
+//! 2. Pass the run's *gate*, at which a fault can pause the load.
+//! 3. Get an operation from the workload, and perform it.
+//!
+//! As in Jepsen, a *process* is a client's number in the history, and has one operation at a time.
+//! If an operation stays open, the worker goes on with a new client and a new process.
 //!
 //! The last three functions tell a quick refusal from a timeout, for workers and other clients.
 
@@ -20,7 +27,8 @@ use tribunal_workload::REST_AFTER_FAILURE;
 use super::fd_limit::BACKGROUND_MAX;
 use super::run_state::RunState;
 
-/// The most that a worker may fall behind its pace. More would cause a burst after a long fault.
+/// The most that a worker may fall behind its pace. Otherwise it would flood the system after a
+/// long fault, to catch up.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
 /// The shortest plausible timeout. No client gives up on a response sooner.
@@ -29,8 +37,10 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
 struct WorkerPace {
     stream: ChaCha8Rng,
+    /// The mean time between two operations.
     mean: Duration,
-    next: Instant,
+    /// The time at which the latest operation was due.
+    due: Instant,
 }
 
 impl WorkerPace {
@@ -42,7 +52,7 @@ impl WorkerPace {
             stream,
             // The cap of an hour keeps a tiny rate from overflowing the duration.
             mean: Duration::from_secs_f64((workers as f64 / rate).min(3600.0)),
-            next: Instant::now(),
+            due: Instant::now(),
         }
     }
 
@@ -50,9 +60,9 @@ impl WorkerPace {
     fn next(&mut self, now: Instant) -> Instant {
         // The factor averages 1, so the mean pause is kept.
         let factor = self.stream.random_range(0.0..2.0);
-        let earliest = now.checked_sub(LAG_MAX).unwrap_or(self.next);
-        self.next = self.next.max(earliest) + self.mean.mul_f64(factor);
-        self.next
+        let earliest = now.checked_sub(LAG_MAX).unwrap_or(self.due);
+        self.due = self.due.max(earliest) + self.mean.mul_f64(factor);
+        self.due
     }
 }
 
@@ -134,6 +144,7 @@ async fn run_worker(
     mut stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
     let mut background = JoinSet::new();
+    // The idle clients. Each is taken for an operation, and put back if it can be used again.
     let mut usual_client = None;
     let mut stream_client = None;
     let nodes_with_clients = run.client_plans();
@@ -171,7 +182,7 @@ async fn run_worker(
         let has_room = background.len() < BACKGROUND_MAX;
         // If the background is full, wait for this operation however long it takes.
         let (client, completion) = tokio::select! {
-            asked = &mut pending => asked?,
+            result = &mut pending => result?,
             () = sleep(patience), if has_room => {
                 // This drops the permit too, so the gate does not wait for background operations.
                 background.spawn(pending);
@@ -184,11 +195,10 @@ async fn run_worker(
         if !matches!(completion, Completion::Info(_)) {
             *idle_client = Some(client);
         }
-        // Even a healthy system may refuse some operations, so their failure is no reason to back
-        // off.
+        // Back off briefly after a failure. The exception is an operation that even a healthy
+        // system may refuse, such as a cas.
         let may_be_refused = run.entry.refusable.contains(&invocation.f.as_str());
         if matches!(completion, Completion::Fail(_)) && !may_be_refused {
-            // A healthy system would not fail, so back off briefly.
             let _ = timeout(REST_AFTER_FAILURE, stop.wait_for(|stop| *stop)).await;
         }
 
@@ -206,6 +216,8 @@ async fn run_worker(
 /// A client with its process number in the history.
 type ProcessClient = (u64, Box<dyn Client>);
 
+/// Performs and records one operation, and shows its completion to the workload. Returns the client
+/// for reuse.
 async fn invoke(
     run: Arc<RunState>,
     worker: usize,
@@ -220,15 +232,15 @@ async fn invoke(
     Ok(((process, client), completion))
 }
 
-/// Returns whether a driver has reported a timeout of its own. A quick failure only repeats a
-/// server's error, whatever its words.
+/// Returns whether a driver has reported a timeout of its own. The words "timed out" are not
+/// enough: if they come quickly, the driver has only passed on an error of the server.
 pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
     completion.is_timeout() && took >= TIMEOUT_MIN
 }
 
 /// Returns whether a failure may only mean "ask another node", as from a standby. It must have come
-/// before the timeout. A built-in system redirects its clients instead, so this is never true of
-/// it.
+/// before the timeout. `may_refuse` is false for a built-in system, which redirects its clients
+/// instead.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
     has_failed && !is_late(run, completion, took) && run.may_refuse

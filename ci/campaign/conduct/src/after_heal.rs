@@ -9,9 +9,14 @@
 //! 4. `Digests`: compare the replicas. The evidence is the result of step 2, or the states that the
 //!    manifest's `digest` command prints, or the hashes that built-in nodes report.
 //!
-//! Two things shorten these waits. A node may be *lost*: it has exited without being asked to. That
-//! is already a violation, and the node will not come back, so a short limit applies. Or the check
-//! after the last round may have waited in vain for the same thing, and that time is deducted.
+//! Each wait has a time limit, which three things can change:
+//!
+//! - A node may be *lost*: it has exited without being asked to. That is already a violation, and
+//!   the node will not come back. So only the *short limit* applies, `deadlines.after_crash()`.
+//! - The check after the last round may have waited in vain for the same thing, a `Symptom`. That
+//!   time is deducted.
+//! - An overloaded host may have taken time from the nodes. `ExtraTime` then extends the waits of
+//!   steps 2 and 3.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,8 +72,8 @@ impl Conductor<'_> {
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
 
-        // A protocol may have properties that must come true in the end. They are checked on the
-        // *traces*, in which the nodes log the steps of their state machines. Give them time.
+        // A protocol may have properties that must come true in the end. Give the nodes time to
+        // fulfil them. They are checked on the *traces*, in which the nodes log their steps.
         if self.plan.system.trace && self.course.is_well() {
             let (system, limit) = (&self.plan.system, self.plan.recovery_limit());
             self.course.has_met_ends = own_ends::await_ends(&live, system, limit).await?;
@@ -76,21 +81,24 @@ impl Conductor<'_> {
         Ok(())
     }
 
+    /// Step 2. Returns `None` if the workload needs no such comparison.
     async fn await_agreement(&mut self) -> Option<Digests> {
         let (run, deadlines) = (&self.running.live.run, self.plan.deadlines);
-        // An overloaded host can excuse a missed limit, which makes the verdict unknown. So `extra`
-        // extends the wait on such a host. If the nodes got all the lost time back and still made
-        // no progress, record that the overload explains nothing.
         let host_load = &self.machine.log;
         let mut extra = ExtraTime::new(host_load, deadlines);
         let agreement = convergence::await_agreement(run, deadlines, &mut extra).await;
-        let got_lost_time_back = extra.is_made_up;
-        if got_lost_time_back {
+
+        // An overloaded host can excuse a missed limit, which makes the verdict unknown. But if the
+        // extra time has made up for the overload, and the nodes still made no progress, then the
+        // overload explains nothing. `made_up_waits` lists the phases that have no such excuse.
+        let is_overload_ruled_out = extra.is_made_up;
+        if is_overload_ruled_out {
             self.course.made_up_waits.push(Phase::Agreement);
         }
         agreement
     }
 
+    /// Compares the states that the manifest's `digest` command prints for each replica.
     async fn compare_printed_states(&self) -> Digests {
         // Skip a run that has already failed. It has its verdict, and a replica may be waiting for
         // a node that is gone.
@@ -102,13 +110,14 @@ impl Conductor<'_> {
         printed_states::compare(&self.running.live.run, self.plan.load.settle).await
     }
 
-    /// Waits until the cluster serves, and no transaction is in doubt.
+    /// Step 1. Waits until the cluster serves, and no transaction is in doubt. Records either the
+    /// time that this took (`recovered`), or why the cluster did not recover (`stuck`).
     async fn await_recovery(&mut self) {
         let cluster = &*self.running.live;
         let began = Instant::now();
         let restart_limit = cluster.run.system.patience().restart;
         let needed = restart_limit.max(self.plan.recovery_limit());
-        let limit = self.less_earlier_wait(self.limit_of_at_least(needed), &Symptom::NoService);
+        let limit = self.less_earlier_wait(self.limit_for(needed), &Symptom::NoService);
         match readiness::await_all_ready(cluster, began + limit).await {
             Ok(()) => {
                 let time = began.elapsed();
@@ -120,16 +129,18 @@ impl Conductor<'_> {
                     }
                 }
             }
-            Err(last) => {
+            Err(last_error) => {
                 // Add the time that a check after a scenario has already waited for service.
                 let time = began.elapsed() + self.course.time_waited_with(&Symptom::NoService);
-                let why = readiness::why_not_ready(cluster, Some(&last)).await;
+                let why = readiness::why_not_ready(cluster, Some(&last_error)).await;
                 let nodes = readiness::find_failing_nodes(cluster).await;
                 // With a deadline that has passed, this checks the nodes only once.
                 self.course.has_unready_node = readiness::await_nodes(cluster, Instant::now())
                     .await
                     .is_err();
 
+                // A failing node may hang in its start, if a fault restarted it and it never got
+                // ready.
                 let restarted = self.nemesis.iter().flat_map(|it| it.unready_nodes());
                 let unready = restarted.filter(|node| nodes.contains(node)).collect();
                 self.course.hung_nodes = readiness::find_hung_nodes(cluster, unready).await;
@@ -139,9 +150,9 @@ impl Conductor<'_> {
 
         let has_transactions = self.in_doubt.is_some();
         if has_transactions {
-            // `blocked_after` is the time that a node in doubt needs to ask all others twice. Allow
-            // at least three times that.
-            let limit = self.limit_of_at_least(3 * self.plan.system.blocked_after());
+            // `blocked_after` is two election timeouts, in which a node in doubt can ask all others
+            // twice. Allow at least three times that.
+            let limit = self.limit_for(3 * self.plan.system.blocked_after());
             self.course.termination = in_doubt::await_decisions(cluster, limit).await;
         }
     }
@@ -189,7 +200,8 @@ impl Conductor<'_> {
     /// `None` if the workload has no jobs, or if the load has shown that they cannot run.
     async fn settle_jobs(&self) -> anyhow::Result<Option<Settlement>> {
         let time_stalled = self.course.time_waited_with(&Symptom::StalledJobs);
-        if !self.course.is_well() || !time_stalled.is_zero() {
+        let have_jobs_stalled = !time_stalled.is_zero();
+        if !self.course.is_well() || have_jobs_stalled {
             return Ok(None);
         }
         let Some(mut jobs) = JobWatch::new(&self.running.live.run, &self.plan) else {
@@ -207,7 +219,8 @@ impl Conductor<'_> {
         Ok(Some(settlement))
     }
 
-    /// Performs the final reads, and waits for jobs or eventual reads to settle.
+    /// Step 3. Performs the final reads. Also waits for background work: for the jobs of a queue,
+    /// or else for the reads that only have to be right eventually.
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
         // If the nodes are failure detectors, they may go on suspecting a healed node for a while.
@@ -216,10 +229,12 @@ impl Conductor<'_> {
         let suspicions_end_within = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
         // `silence` is how long a client keeps asking a node that serves nothing. A long wait
-        // changes no verdict if a node is lost, the cluster did not recover (`stuck`), or it
-        // served nothing for too long during the load (a lapse).
+        // changes no verdict if the run has already failed. A `lapse` is a kind of operation that
+        // kept failing for too long during the load.
         let mut silence = recovery::request_limit(run);
-        if self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some() {
+        let has_failed =
+            self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some();
+        if has_failed {
             silence = self.plan.deadlines.after_crash();
         }
 
@@ -232,7 +247,8 @@ impl Conductor<'_> {
             final_reads::read_at_answering_nodes(run, &reads, silence, &mut unanswered).await?;
         }
 
-        // Wait for the reads that may lag. A round may have waited for them under either symptom.
+        // Wait for the reads that may lag. They show either the result of background work, or
+        // acknowledged writes. The check after a round may already have waited for either.
         let limit = self.less_earlier_wait(self.plan.load.settle, &Symptom::StalledWork);
         let limit = self.less_earlier_wait(limit, &Symptom::MissingWrites);
         let lagging_reads = Settling {
@@ -251,8 +267,9 @@ impl Conductor<'_> {
                     .await?
             }
         };
-        let got_lost_time_back = extra.is_made_up;
-        if got_lost_time_back {
+        // As in `await_agreement`, record if overload cannot excuse a missed limit.
+        let is_overload_ruled_out = extra.is_made_up;
+        if is_overload_ruled_out {
             self.course.made_up_waits.push(Phase::FinalReads);
         }
         self.course.unanswered = Some(unanswered);
@@ -266,7 +283,7 @@ impl Conductor<'_> {
         if self.course.recovered.is_none() {
             return self.plan.deadlines.after_crash();
         }
-        self.limit_of_at_least(5 * self.plan.system.blocked_after())
+        self.limit_for(5 * self.plan.system.blocked_after())
     }
 
     /// Deducts from a limit the time for which the check after a round has already waited for this
@@ -278,9 +295,9 @@ impl Conductor<'_> {
             .max(least)
     }
 
-    /// Returns the time limit for a system that is known to need `needed`. If a node is lost,
-    /// returns the short limit instead.
-    fn limit_of_at_least(&self, needed: Duration) -> Duration {
+    /// Returns the usual time limit, or `needed` if the system is known to need longer. If a node
+    /// is lost, returns the short limit instead.
+    fn limit_for(&self, needed: Duration) -> Duration {
         if self.has_lost_node() {
             self.plan.deadlines.after_crash()
         } else {

@@ -10,7 +10,11 @@
 //! The usual clients wait for their responses, so on a slow network they seldom race. The clients
 //! here keep their pace whatever the responses, and no later write hides a wrong result.
 //!
-//! `run.client_plans()` lists the nodes that get clients, and an `index` is a position in it.
+//! `Contention::start` spawns `hold_contests`, which generates one contest after another. Each
+//! operation becomes a task, `perform_after`, which borrows a client from its node's pool. Like all
+//! clients, these must pass `run.gate`, which the run closes to pause the load.
+//!
+//! `run.client_plans()` lists the nodes that get clients, and a `node_index` is a position in it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +39,8 @@ const CLIENTS_PER_NODE: usize = 16;
 
 /// A running series of contests. Its clients begin no more operations once it is dropped.
 pub struct Contention {
-    _running: watch::Receiver<()>,
+    /// The only receiver of `Contestants::end_signal`. Dropping it closes that channel.
+    _keeps_running: watch::Receiver<()>,
 }
 
 pub struct ContestPace {
@@ -49,8 +54,8 @@ pub struct ContestPace {
 /// The state that the clients of all contests share.
 struct Contestants {
     run: Arc<RunState>,
-    /// A channel that closes at the end of the contention.
-    running: watch::Sender<()>,
+    /// A channel on which nothing is sent. Its `closed()` returns when the contention ends.
+    end_signal: watch::Sender<()>,
     /// A pool for each node with clients.
     pools: Mutex<Vec<ClientPool>>,
 }
@@ -59,29 +64,34 @@ struct Contestants {
 struct ClientPool {
     /// The idle clients, each with its process number.
     idle: Vec<(u64, Box<dyn Client>)>,
+    /// The number of clients that are performing an operation.
     busy: usize,
+    /// The number of clients that this pool has ever created.
     created: usize,
 }
 
-/// Limits the rate to what the clients of one node could reach at this latency. Every key is read
-/// again at the end, and on a slow system those reads could otherwise take minutes.
+/// Lowers the `rate` of a `ContestPace` for a slow system, to what `CLIENTS_PER_NODE` clients could
+/// reach at this latency. Each contest adds a key, and every key is read again at the end of the
+/// run. At the full rate, those reads could take minutes.
 pub fn limit_rate(rate: f64, latency: Duration) -> f64 {
     rate.min(CLIENTS_PER_NODE as f64 / latency.as_secs_f64())
 }
 
 impl Contention {
     pub fn start(run: &Arc<RunState>, pace: ContestPace) -> Contention {
-        let (running, receiver) = watch::channel(());
+        let (end_signal, receiver) = watch::channel(());
         let pools = run.client_plans().iter().map(|_| ClientPool::default());
         let contestants = Arc::new(Contestants {
             run: Arc::clone(run),
-            running,
+            end_signal,
             pools: Mutex::new(pools.collect()),
         });
 
-        let holding: BoxFuture<'static, _> = Box::pin(contestants.hold_contests(pace));
-        run.side_clients.lock().spawn(holding);
-        Contention { _running: receiver }
+        let contests: BoxFuture<'static, _> = Box::pin(contestants.hold_contests(pace));
+        run.side_clients.lock().spawn(contests);
+        Contention {
+            _keeps_running: receiver,
+        }
     }
 }
 
@@ -91,11 +101,14 @@ impl Contestants {
         let mut operations = JoinSet::new();
         loop {
             let contest = self.draw_contest(&mut pace.rng);
+            // The seconds until the next contest, such that the contests keep their share of the
+            // rate.
             let interval = contest.len() as f64 / (RATE_SHARE * pace.rate);
 
+            // Start the operations one after another, `gap` apart on average.
             let mut delay = Duration::ZERO;
-            for (index, invocation) in contest {
-                operations.spawn(Arc::clone(&self).perform_after(delay, index, invocation));
+            for (node_index, invocation) in contest {
+                operations.spawn(Arc::clone(&self).perform_after(delay, node_index, invocation));
                 delay += pace.gap.mul_f64(pace.rng.random_range(0.0..2.0));
             }
             while let Some(finished) = operations.try_join_next() {
@@ -104,21 +117,22 @@ impl Contestants {
 
             tokio::select! {
                 biased;
-                () = self.running.closed() => return join_all(&mut operations).await,
+                () = self.end_signal.closed() => return join_all(&mut operations).await,
                 () = self.await_next_contest(Duration::from_secs_f64(interval)) => {}
             }
         }
     }
 
-    /// Waits for the interval, and then for the gate that pauses clients, so that contests do not
-    /// pile up while the load is off. A contest involves every node, and the first stands for all.
+    /// Waits for the interval, and then until the gate is open, so that contests do not pile up
+    /// while the load is paused. A contest involves every node, so the first node stands for all at
+    /// the gate.
     async fn await_next_contest(&self, interval: Duration) {
         sleep(interval).await;
         self.run.gate.enter(self.run.client_plans()[0].node).await;
     }
 
-    /// Generates the operations of a contest in order, each with the position of its node. A lone
-    /// node races with itself.
+    /// Generates the operations of a contest in order, each with its `node_index`. Each node gets
+    /// one change. If there is only one node, it gets two, so that there is still a race.
     fn draw_contest(&self, rng: &mut ChaCha8Rng) -> Vec<(usize, Invocation)> {
         let node_count = self.run.client_plans().len();
         let mut nodes = Vec::from_iter((0..node_count).cycle().take(node_count.max(2)));
@@ -128,45 +142,52 @@ impl Contestants {
         nodes.shuffle(rng);
         let mut operations = Vec::from_iter(nodes.iter().copied().zip(contest.changes));
 
-        // Insert reads at random places. A read between two changes sees a state that is not
-        // decided yet.
+        // Add a read at each of some nodes, anywhere after the first change. A read between two
+        // changes sees a state that is not decided yet.
         nodes.shuffle(rng);
-        for index in nodes.iter().take(rng.random_range(1..=nodes.len())) {
+        for node_index in nodes.iter().take(rng.random_range(1..=nodes.len())) {
             // Draws beyond the end are clamped, which makes a read after all changes more likely.
             let place = rng.random_range(1..=operations.len() + nodes.len());
-            operations.insert(place.min(operations.len()), (*index, contest.read.clone()));
+            operations.insert(
+                place.min(operations.len()),
+                (*node_index, contest.read.clone()),
+            );
         }
         operations
     }
 
+    /// Performs an operation after a delay. Skips it if the contention ends first, or if all
+    /// clients of its node are busy.
     async fn perform_after(
         self: Arc<Self>,
         delay: Duration,
-        index: usize,
+        node_index: usize,
         invocation: Invocation,
     ) -> anyhow::Result<()> {
-        let turn = async {
+        let wait_to_begin = async {
             sleep(delay).await;
             self.run
                 .gate
-                .enter(self.run.client_plans()[index].node)
+                .enter(self.run.client_plans()[node_index].node)
                 .await
         };
-        let _operation = tokio::select! {
+        // While this guard lives, the gate counts the operation as open.
+        let _gate_guard = tokio::select! {
             biased;
-            () = self.running.closed() => return Ok(()),
-            operation = turn => operation,
+            () = self.end_signal.closed() => return Ok(()),
+            guard = wait_to_begin => guard,
         };
-        let Some((process, mut client)) = self.take_client(index) else {
+        let Some((process, mut client)) = self.take_client(node_index) else {
             return Ok(());
         };
 
-        // In the workload `register`, a process must never see a value go back. A node that has
-        // crashed may come back with an older state, so the client then gets a new number.
+        // In the workload `register`, a checker may demand that no process sees a value go back.
+        // But a node that reads locally may return from a crash with an older state. So after a
+        // crash, the client continues as a new process.
         let process = self.run.continue_process(process);
         let done = self.run.perform(process, &mut *client, &invocation).await?;
 
-        let pool = &mut self.pools.lock()[index];
+        let pool = &mut self.pools.lock()[node_index];
         pool.busy -= 1;
         // A process whose operation has an unknown outcome cannot be used again.
         if !matches!(done, Completion::Info(_)) {
@@ -177,19 +198,20 @@ impl Contestants {
 
     /// Takes or creates a client for a node. Returns `None` if the node has its maximum of busy
     /// clients.
-    fn take_client(&self, index: usize) -> Option<(u64, Box<dyn Client>)> {
-        let pool = &mut self.pools.lock()[index];
+    fn take_client(&self, node_index: usize) -> Option<(u64, Box<dyn Client>)> {
+        let pool = &mut self.pools.lock()[node_index];
         if pool.busy == CLIENTS_PER_NODE {
             return None;
         }
 
         pool.busy += 1;
         Some(pool.idle.pop().unwrap_or_else(|| {
-            // With three nodes, the first has the clients 0, 3, 6 and so on. In some runs, every
-            // second one of those retries its requests. Take them in turn, to get both kinds.
+            // `run.client` deals its numbers out to the nodes in turn: with three nodes, the
+            // numbers 0, 3, 6 and so on connect to the first. In some runs, every second client of
+            // a node retries its requests. So take this node's next number, to get both kinds.
             pool.created += 1;
             let node_count = self.run.client_plans().len();
-            self.run.client(index + pool.created * node_count)
+            self.run.client(node_index + pool.created * node_count)
         }))
     }
 }

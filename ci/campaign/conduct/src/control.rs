@@ -3,13 +3,22 @@
 //! trip over data that it left behind itself. So the control repeats the load or the suite on a
 //! fresh system, without faults. If that fails too, the system may not be to blame.
 //!
-//! The control repeats a suite one more time than it passed in the run. It then kills the suite
-//! partway through, at several points, and the suite must pass after each kill.
+//! A suite is executed one more time than it passed in the run. The control then kills it partway
+//! through, at several points, and the suite must pass after each kill.
 //!
-//! The control repeats a load until more operations have succeeded than in the run. It abandons a
-//! load that needs over two minutes. A system counts as deadlocked if it hangs for 65 s, and still
-//! hangs when its clients have stopped for the *recovery limit*. That is the time in which a system
-//! must serve again after a heal, 30 s. These times are the defaults.
+//! A load goes on until more operations have succeeded than in the run. A *lapse* is a time in
+//! which the system serves nothing for longer than the *recovery limit*, the time that it has to
+//! serve again after a heal. The outcomes are:
+//!
+//! | the fresh system | outcome |
+//! |---|---|
+//! | takes the whole load | `Healthy` |
+//! | has a lapse, or loses a node | `Failed` |
+//! | has a lapse, and still hangs when its clients have stopped (`time_to_watch`) | `Deadlocked` |
+//! | fails in another way, or needs too long for the load | `Incomplete` |
+//!
+//! By default, the recovery limit is 30 s, the load may take two minutes, and a deadlock must last
+//! at least 65 s.
 //!
 //! A run that had no fault needs no fresh system; see `watch_faultless_hang`.
 
@@ -54,7 +63,6 @@ impl Conductor<'_> {
         // `self.course` has the observations of this run. A `LoadCourse` is the amount of work that
         // it did before its outage.
         let load = LoadCourse::before_outage(&self.plan, &self.course, &run.meter());
-        // A lapse is a time in which the system served nothing for longer than the recovery limit.
         let (Some(load), Some(lapse)) = (load, find_faultless_hang(&self.plan, &self.course))
         else {
             return;
@@ -72,8 +80,8 @@ impl Conductor<'_> {
         self.course.control = Some((Experiment::Load(load), outcome));
     }
 
-    /// Runs the experiment on this fresh system, with waits that end before `end`. The caller
-    /// enforces that time.
+    /// Repeats the load or the suite (the `experiment`) on this fresh system, with waits that end
+    /// before `end`. The caller enforces that time.
     pub async fn run_control(
         &mut self,
         experiment: Experiment,
@@ -100,6 +108,7 @@ impl Conductor<'_> {
         }
     }
 
+    /// Repeats the load of the failed run. `failed_load` is the work that it did before its outage.
     async fn repeat_load(
         &self,
         failed_load: LoadCourse,
@@ -116,16 +125,17 @@ impl Conductor<'_> {
         run.enter_phase(Phase::Load);
         let workers = self.spawn_workers();
 
-        let left = end.saturating_duration_since(Instant::now());
+        let time_left = end.saturating_duration_since(Instant::now());
         // Leave enough time before `end` to detect a lapse.
-        let time = left.saturating_sub(self.plan.recovery_limit());
-        let time = time.min(self.plan.deadlines.control());
+        let available = time_left.saturating_sub(self.plan.recovery_limit());
+        let load_time = available.min(self.plan.deadlines.control());
+
         // Use the same loop of rounds as the run did, so that the reads after each round recur too.
         let mut stage = LiveStage::new(self.running_load(&nemesis), Schedule::default());
         let mut supply = CalmRounds {
             run,
             failed_load,
-            deadline: Instant::now() + time,
+            deadline: Instant::now() + load_time,
         };
         let mut observed = Course::default();
         let mut rounds = RoundLoop::new(&self.plan, run, self.live_check, &mut observed);
@@ -140,7 +150,10 @@ impl Conductor<'_> {
             } else if supply.has_done_enough() {
                 ControlOutcome::Healthy
             } else {
-                ControlOutcome::Incomplete(format!("it took the load for only {}", HumanTime(time)))
+                ControlOutcome::Incomplete(format!(
+                    "it took the load for only {}",
+                    HumanTime(load_time)
+                ))
             });
         };
 
@@ -151,10 +164,13 @@ impl Conductor<'_> {
         // Stop the clients. An overloaded server then recovers, and a deadlocked one does not.
         drop(workers);
         let watch_end = Instant::now() + time_to_watch(&self.plan, &breakdown.time, run.now());
-        // `has_hung` says that the last requests of the failed run got no response, rather than an
-        // error.
-        let can_tell = failed_load.has_hung && watch_end + LAST_PROBE_TIME <= end;
-        if can_tell && probes::await_answer(run, watch_end).await.is_err() {
+        // Look for a deadlock only if the failed run looked like one: its last requests got no
+        // response, rather than an error. The whole watch must also fit in before `end`.
+        let has_time_to_watch = || watch_end + LAST_PROBE_TIME <= end;
+        if failed_load.has_hung
+            && has_time_to_watch()
+            && probes::await_answer(run, watch_end).await.is_err()
+        {
             return Ok(ControlOutcome::Deadlocked);
         }
         let count = plural(run.meter().all.ok, "operation");
@@ -188,10 +204,10 @@ impl CalmRounds<'_> {
     fn has_done_enough(&self) -> bool {
         let meter = self.run.meter();
         let successes = meter.phase(Phase::Load).counts.ok;
-        let exceeds = |done: u64, in_run: u64| done >= in_run + in_run / MARGIN_DIVISOR;
+        let has_margin = |done: u64, in_run: u64| done >= in_run + in_run / MARGIN_DIVISOR;
         // Also require one successful operation, in case the failed run had none.
-        exceeds(successes, self.failed_load.successes)
-            && exceeds(meter.load_writes, self.failed_load.writes)
+        has_margin(successes, self.failed_load.successes)
+            && has_margin(meter.load_writes, self.failed_load.writes)
             && successes > 0
     }
 }

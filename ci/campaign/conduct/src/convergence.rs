@@ -3,7 +3,8 @@
 //! some time after the last one.
 //!
 //! `read_back` waits for that between two rounds, and `await_agreement` before the final reads.
-//! Both read at every node again and again, and record none of these reads in the history.
+//! Both read the whole object at every node again and again, with the workload's `probe()`. They
+//! record none of these reads in the history.
 
 use std::time::Duration;
 
@@ -25,22 +26,26 @@ use crate::settling::poll_interval;
 
 /// Waits for the replicas to agree. Returns the result of comparing their final values, or `None`
 /// if the workload does not converge. Of the type `Digests`, only `Agree`, `Disagree` and
-/// `NothingToCompare` occur. `extra` extends the wait if the host is overloaded.
+/// `NothingToCompare` occur.
+///
+/// The wait ends in one of three ways:
+///
+/// 1. All nodes have the same value, and it has all acknowledged elements of a set, or is exactly
+///    the acknowledged sum of a counter.
+/// 2. All nodes have the same other value, and a quarter of the time has passed. An update with an
+///    unknown outcome may have taken effect, so a counter may never show that sum.
+/// 3. The time is up. If the nodes disagree and the host is overloaded, `extra` may extend it.
 pub async fn await_agreement(
     run: &RunState,
     deadlines: Deadlines,
     extra: &mut ExtraTime<'_>,
 ) -> Option<Digests> {
-    // The workload `log` does not converge, but also needs a wait before its final reads: until
-    // every node has the last known message of each log. Other workloads have no such reads.
-    let awaited = run.workload().awaited_reads();
-    let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
-    let until = Instant::now() + deadlines.log_catch_up();
-    probes::await_values(run, &awaited, until, is_empty).await;
+    await_log_catch_up(run, deadlines).await;
 
     // The workload sets the usual limit, and the manifest's `limits.settle` may raise it.
     let usual_limit = run.workload().settle_time();
-    if usual_limit.is_zero() {
+    let is_converging = !usual_limit.is_zero();
+    if !is_converging {
         return None;
     }
     let time_to_agree = usual_limit.max(run.promised_settle);
@@ -49,49 +54,55 @@ pub async fn await_agreement(
     let (began, probe) = (Instant::now(), run.workload().probe());
     // Keep the last conclusive result, because the deadline may cut the last reads short.
     let mut result = Digests::NothingToCompare;
-    let mut held_before = Vec::new();
+    let mut previous_responses = Vec::new();
     let mut deadline = began + time_to_agree;
     loop {
         let asked = Instant::now();
         let NodeValues {
-            held,
+            responses,
             have_all_updates,
         } = read_all_nodes(run, &probe, deadline).await;
-        let has_all_nodes = held.len() == run.client_plans().len();
+        let has_all_nodes = responses.len() == run.client_plans().len();
         // An overloaded host does not explain nodes that respond promptly and make no progress. So
         // tell `extra` how long these reads took, and whether they found no change.
-        extra.note_look(asked.elapsed(), has_all_nodes && held == held_before);
+        extra.note_look(
+            asked.elapsed(),
+            has_all_nodes && responses == previous_responses,
+        );
 
-        let differing = held.iter().find(|(_, value)| *value != held[0].1);
+        let differing = responses.iter().find(|(_, value)| *value != responses[0].1);
         let all_agree = has_all_nodes && differing.is_none();
         if let Some((node, value)) = differing {
-            let (one, first_value) = &held[0];
+            let (one, first_value) = &responses[0];
             let [first, second] = [first_value, value].map(describe_value);
+            // This message is for the end of the wait. So it names the limit, or the longer time of
+            // an extended wait.
             let waited = began.elapsed().clamp(time_to_agree, deadline - began);
             let time = HumanTime(waited);
             result = Digests::Disagree(format!(
                 "{time} after the last update, {one} has {first}, and {node} has {second}"
             ));
-        } else if all_agree && held.len() > 1 {
-            result = Digests::Agree(held.len());
+        } else if all_agree && responses.len() > 1 {
+            // This takes two nodes. With only one, the result stays `NothingToCompare`.
+            result = Digests::Agree(responses.len());
         }
 
-        // After updates with an unknown outcome, the final value is not known. Then accept
-        // agreement after a quarter of the time.
+        // Cases 1 and 2.
         let may_end = have_all_updates || began.elapsed() >= time_to_agree / 4;
         if all_agree && may_end {
             break;
         }
+        // Case 3.
         if began.elapsed() >= time_to_agree {
-            // Only a disagreement gets extra time, and only if an overloaded host may explain it.
-            if !matches!(result, Digests::Disagree(_))
-                || !extra.extends(began..began + time_to_agree)
-            {
+            let is_disagreement = matches!(result, Digests::Disagree(_));
+            let is_extended = is_disagreement && extra.extends(began..began + time_to_agree);
+            if !is_extended {
                 break;
             }
+            // The old deadline has passed, so give the next reads the timeout of a client.
             deadline = Instant::now() + run.options.timeout;
         }
-        held_before = held;
+        previous_responses = responses;
         sleep(REST_AFTER_FAILURE).await;
     }
 
@@ -101,19 +112,34 @@ pub async fn await_agreement(
     Some(result)
 }
 
-/// Waits between two rounds until all replicas have every update. The reads are not recorded: a
-/// checker would take them for final reads, because no update is under way.
+/// Waits until every node has the last known message of each log. Only the workload `log` has such
+/// `awaited_reads`. It does not converge, but needs this wait before its final reads.
+async fn await_log_catch_up(run: &RunState, deadlines: Deadlines) {
+    let awaited = run.workload().awaited_reads();
+    let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
+    let until = Instant::now() + deadlines.log_catch_up();
+    probes::await_values(run, &awaited, until, is_empty).await;
+}
+
+/// Waits between two rounds until the nodes that respond have the same value, and none certainly
+/// lacks an update. Fails after `limit`, or after the manifest's `limits.settle` if that is longer.
+///
+/// The reads are not recorded: a checker would take them for final reads, because no update is
+/// under way.
 pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symptom> {
     let (began, probe) = (run.now(), run.workload().probe());
     loop {
         let waited = run.now() - began;
-        let held = read_all_nodes(run, &probe, Instant::now() + limit)
+        let responses = read_all_nodes(run, &probe, Instant::now() + limit)
             .await
-            .held;
+            .responses;
 
-        let symptom = if held.iter().any(|(_, it)| run.workload().lacks_update(it)) {
+        let symptom = if responses
+            .iter()
+            .any(|(_, it)| run.workload().lacks_update(it))
+        {
             Symptom::MissingWrites
-        } else if held.iter().any(|(_, it)| *it != held[0].1) {
+        } else if responses.iter().any(|(_, it)| *it != responses[0].1) {
             Symptom::DivergedReplicas
         } else {
             // A converging workload has a single object, whose key is null.
@@ -132,20 +158,23 @@ pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symp
 /// The results of one read at each node.
 struct NodeValues {
     /// The nodes that responded, with their values.
-    held: Vec<(String, Value)>,
-    /// True if every response has all updates.
+    responses: Vec<(String, Value)>,
+    /// True if every response has all acknowledged elements of a set, or exactly the acknowledged
+    /// sum of a counter. The workload's `is_at_rest` tests that.
     have_all_updates: bool,
 }
 
+/// Reads at one node after another. Leaves out a node whose read fails, or is not done by the
+/// deadline.
 async fn read_all_nodes(run: &RunState, read: &Invocation, deadline: Instant) -> NodeValues {
     let mut values = NodeValues {
-        held: Vec::new(),
+        responses: Vec::new(),
         have_all_updates: true,
     };
     for (index, plan) in run.client_plans().iter().enumerate() {
         if let Ok(Completion::Ok(value)) = timeout_at(deadline, run.invoke(index, read)).await {
             values
-                .held
+                .responses
                 .push((node_name(plan.node), sorted(value.clone())));
             values.have_all_updates &= run.workload().is_at_rest(&Completion::Ok(value));
         }

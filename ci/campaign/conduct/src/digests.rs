@@ -1,5 +1,9 @@
-//! Compares the replicas of a built-in system by the digests of their states. Replicas at the same
-//! applied position must have equal digests, and a healed node must catch up.
+//! Compares the replicas of a built-in system. Each node reports the *position* in the log up to
+//! which it has applied entries, and a *digest*, a hash of the resulting state. Two rules must
+//! hold:
+//!
+//! 1. Replicas at the same position have equal digests.
+//! 2. A healed node catches up.
 //!
 //! `compare` checks both at the end of a run. `have_diverged` checks the first after a round.
 
@@ -15,31 +19,32 @@ use tribunal_runtime::adapter::NodeStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The number of polls without progress after which the cluster is sent another operation.
+/// The number of polls without progress after which the cluster is sent a *noop*: an operation that
+/// is not recorded. A lagging node may need such traffic to learn of the last decision. If the
+/// others apply the operation, that also shows that the cluster as a whole is working.
 const NOOP_POLLS: u32 = 20;
 
 /// The time that replicas that have caught up may take to show the same position in one poll.
 const SAME_POSITION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time after a round that open operations get to end, and then that followers get to learn the
-/// last commit: a few heartbeats.
+/// The limit of two short waits after a round. First the clients' open operations may end, and then
+/// the followers may learn of the last commit.
 const FEW_HEARTBEATS: Duration = Duration::from_millis(200);
 const ROUND_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The time for which digests may differ after a round. Replicas that merge their states, as CRDTs
 /// do, need some gossip to become equal. `compare` needs no such time, because the end of a run
 /// compares those replicas by their reads instead.
-const DIFFERENT_FOR: Duration = Duration::from_secs(10);
+const MERGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Polls the replicas until all have the same position, two differ, or no lagging node makes
-/// progress for `timeout`.
+/// Polls the replicas until all have the same position, two differ, or the lagging nodes have made
+/// no progress for about `timeout`. `DigestPoller::on_poll` has the exact rules.
 pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
-    // Systems with a manifest report no digests.
-    if cluster.run.system.described_in().is_some() {
+    if has_manifest(cluster) {
         return Digests::NothingToCompare;
     }
     let (nodes, began) = (cluster.run.plans.len(), Instant::now());
-    let mut comparison = DigestPoller {
+    let mut poller = DigestPoller {
         timeout,
         ..DigestPoller::default()
     };
@@ -52,22 +57,23 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
             return Digests::NothingToCompare;
         }
 
-        if let Some(ended) = comparison.on_poll(began.elapsed(), &replicas(&statuses), silent) {
+        if let Some(ended) = poller.on_poll(began.elapsed(), &replicas(&statuses), silent) {
             return ended;
         }
-        if comparison.needs_noop {
+        if poller.needs_noop {
             // The count selects the node, so that successive operations go to different nodes.
-            probes::send_noop(&cluster.run, comparison.noops as usize).await;
+            probes::send_noop(&cluster.run, poller.noops as usize).await;
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Pauses the clients during the load, and returns whether replicas at the same position stay
-/// different. A later restart could hide that by repairing them.
+/// different. The end of the run could be too late to see that, because a restart in a later round
+/// may repair them.
 pub async fn have_diverged(cluster: &LiveCluster) -> bool {
     let run = &cluster.run;
-    if run.system.described_in().is_some() || replicas(&cluster.statuses().await).len() < 2 {
+    if has_manifest(cluster) || replicas(&cluster.statuses().await).len() < 2 {
         return false;
     }
 
@@ -77,18 +83,26 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
     loop {
         let replicas = replicas(&cluster.statuses().await);
         let are_different = mismatch(&mut BTreeMap::new(), &replicas).is_some();
-        let are_even = replicas.iter().all(|it| it.applied == replicas[0].applied);
+        let are_at_same_position = replicas.iter().all(|it| it.applied == replicas[0].applied);
 
+        // A difference gets time to merge away. A node that merely lags gets only a short wait,
+        // because it is no divergence.
         let limit = if are_different {
-            DIFFERENT_FOR
+            MERGE_TIMEOUT
         } else {
             FEW_HEARTBEATS
         };
-        if are_even && !are_different || began.elapsed() >= limit {
+        let are_equal = are_at_same_position && !are_different;
+        if are_equal || began.elapsed() >= limit {
             return are_different;
         }
         sleep(ROUND_POLL_INTERVAL).await;
     }
+}
+
+/// Returns whether the system is described by a manifest. Such a system reports no digests.
+fn has_manifest(cluster: &LiveCluster) -> bool {
+    cluster.run.system.described_in().is_some()
 }
 
 /// Returns the replicas that should reach the same position: only voters, if the membership can
@@ -111,25 +125,26 @@ fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
 
 /// Tracks the replicas' progress over a series of polls.
 ///
-/// A lagging node must reach the position that the most advanced node had at first, however long
-/// that takes. A lack of progress is counted in polls, so that a slow host or a stalled harness
-/// does not count against the nodes.
+/// Say that the first poll finds n1 at position 90, and n2 at 50. Then 90 is the *target*, and n2
+/// is lagging until it gets there. It may take any time, as long as it keeps moving. But if n2
+/// stays at 50 for the whole timeout while n1 advances, n2 is blamed. That timeout is counted in
+/// polls, so that a slow host or a stalled harness does not count against the node.
 #[derive(Default)]
 struct DigestPoller {
     timeout: Duration,
     /// The first replica that was seen at each position.
-    seen: BTreeMap<u64, Replica>,
+    first_at_position: BTreeMap<u64, Replica>,
     /// The position that lagging nodes must reach: the most advanced one at the first poll.
     target: u64,
     /// The highest position of each node so far.
     reached: BTreeMap<String, u64>,
     /// The last time a node came closer to the target, and the most advanced position then.
     last_progress: (Duration, u64),
-    /// The number of polls without progress since `last_progress`.
+    /// The number of polls since `last_progress` to which all nodes responded.
     idle_polls: u32,
-    /// True if the caller should send the cluster an operation now, to make a lagging node move.
+    /// True if the caller should send the cluster a noop now, to make a lagging node move.
     needs_noop: bool,
-    /// The number of such operations so far.
+    /// The number of noops so far.
     noops: u32,
 }
 
@@ -138,46 +153,49 @@ impl DigestPoller {
     /// applies, or `None` if the polls must go on:
     ///
     /// 1. `Different`: two replicas had different digests at the same position.
-    /// 2. `Equal`: all replicas are at the same position.
+    /// 2. `Equal`: all nodes have responded, and all replicas are at the same position.
     /// 3. `Behind`: a node stayed below the target for the whole timeout, while others advanced.
     /// 4. `Apart`: nothing has changed for a long time, but no node can be blamed.
     fn on_poll(&mut self, now: Duration, replicas: &[Replica], silent: usize) -> Option<Digests> {
-        if let Some((one, other)) = mismatch(&mut self.seen, replicas) {
+        if let Some((one, other)) = mismatch(&mut self.first_at_position, replicas) {
             return Some(Digests::Different(one, other));
         }
 
-        let is_even = |pair: &[Replica]| pair[0].applied == pair[1].applied;
-        let are_even = !replicas.is_empty() && replicas.windows(2).all(is_even);
-        if silent == 0 && are_even {
+        let has_same_position = |pair: &[Replica]| pair[0].applied == pair[1].applied;
+        let are_at_same_position =
+            !replicas.is_empty() && replicas.windows(2).all(has_same_position);
+        if silent == 0 && are_at_same_position {
             return Some(Digests::Equal(replicas.to_vec()));
         }
 
         let ahead = replicas.iter().max_by_key(|replica| replica.applied);
-        let front = ahead.map_or(0, |ahead| ahead.applied);
-        if self.reached.is_empty() {
-            self.target = front;
+        let highest = ahead.map_or(0, |ahead| ahead.applied);
+        let is_first_poll = self.reached.is_empty();
+        if is_first_poll {
+            self.target = highest;
         }
         if self.has_advanced(replicas) {
-            self.last_progress = (now, front);
+            self.last_progress = (now, highest);
             self.idle_polls = 0;
         } else if silent == 0 {
             self.idle_polls += 1;
         }
 
         let laggard = self.slowest(replicas);
-        // Ask for an operation every `NOOP_POLLS` idle polls, for as many as fit into the timeout.
+        // Ask for a noop every `NOOP_POLLS` idle polls, for as many as fit into the timeout.
         let is_noop_due = self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS);
         let has_noops_left = POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
         self.needs_noop = laggard.is_some() && is_noop_due && has_noops_left;
         self.noops += u32::from(self.needs_noop);
 
-        let (since, front_then) = self.last_progress;
+        let (since, highest_then) = self.last_progress;
         let without_progress = now.saturating_sub(since);
-        // Blame a node only if others have advanced meanwhile. A node that has applied nothing may
-        // be a *spare*: one that runs, but is not a member yet.
+        // Blame a node only if others have advanced meanwhile, because otherwise the whole cluster
+        // may be stuck. Never blame a node that has applied nothing. It may be a *spare*, which
+        // runs but is not a member yet.
         if let (Some(laggard), Some(ahead)) = (laggard.filter(|it| it.applied > 0), ahead)
             && POLL_INTERVAL * self.idle_polls >= self.timeout
-            && front > front_then
+            && highest > highest_then
         {
             return Some(Digests::Behind(ReplicaLag {
                 stays: laggard.clone(),
@@ -186,8 +204,9 @@ impl DigestPoller {
             }));
         }
 
-        // No node can be blamed. After a further limit, give up with `Apart`: the replicas never
-        // reached the same position, so they could not be compared.
+        // No node can be blamed so far. Give up in the end with `Apart`: the replicas never reached
+        // the same position, so they could not be compared. With a lagging node, wait longer than
+        // the timeout, so that the rule above gets its chance.
         let limit = match laggard {
             Some(_) => 2 * self.timeout,
             None => self.timeout.min(SAME_POSITION_TIMEOUT),
@@ -200,13 +219,13 @@ impl DigestPoller {
 
     /// Records the replicas' positions, and returns whether a node below the target has advanced.
     fn has_advanced(&mut self, replicas: &[Replica]) -> bool {
-        let mut nearer = false;
+        let mut is_nearer = false;
         for replica in replicas {
             let reached = self.reached.entry(replica.node.clone()).or_insert(0);
-            nearer |= replica.applied > *reached && *reached < self.target;
+            is_nearer |= replica.applied > *reached && *reached < self.target;
             *reached = replica.applied.max(*reached);
         }
-        nearer
+        is_nearer
     }
 
     /// Returns the slowest replica below the target. A replica at position 0 may be a spare, so any
@@ -219,10 +238,13 @@ impl DigestPoller {
 }
 
 /// Returns two replicas with different digests at the same position. Remembers each position in
-/// `seen`.
-fn mismatch(seen: &mut BTreeMap<u64, Replica>, replicas: &[Replica]) -> Option<(Replica, Replica)> {
+/// `first_at_position`.
+fn mismatch(
+    first_at_position: &mut BTreeMap<u64, Replica>,
+    replicas: &[Replica],
+) -> Option<(Replica, Replica)> {
     for replica in replicas {
-        let first = seen.entry(replica.applied);
+        let first = first_at_position.entry(replica.applied);
         let first = first.or_insert_with(|| replica.clone());
         if first.digest != replica.digest {
             return Some((first.clone(), replica.clone()));
@@ -239,7 +261,7 @@ mod tests {
 
     /// Polls up to `looks` times. `said` gives the positions of the responding nodes at each poll.
     fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<Digests> {
-        let mut comparison = DigestPoller {
+        let mut poller = DigestPoller {
             timeout: PATIENCE,
             ..DigestPoller::default()
         };
@@ -248,7 +270,7 @@ mod tests {
                 .zip(said(look))
                 .map(|(node, at)| replica(node, at, at));
             let replicas: Vec<Replica> = replicas.collect();
-            comparison.on_poll(POLL_INTERVAL * look, &replicas, silent)
+            poller.on_poll(POLL_INTERVAL * look, &replicas, silent)
         })
     }
 
@@ -304,13 +326,16 @@ mod tests {
 
     #[test]
     fn replicas_are_compared_at_equal_positions_only() {
-        let mut seen = BTreeMap::new();
+        let mut first_at_position = BTreeMap::new();
         assert_eq!(
-            mismatch(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
+            mismatch(
+                &mut first_at_position,
+                &[replica(1, 5, 50), replica(2, 6, 60)]
+            ),
             None
         );
         let late = replica(2, 5, 51);
-        let found = mismatch(&mut seen, std::slice::from_ref(&late));
+        let found = mismatch(&mut first_at_position, std::slice::from_ref(&late));
         assert_eq!(found, Some((replica(1, 5, 50), late)));
     }
 }

@@ -7,7 +7,7 @@
 //! A busy host explains a system that is slow, but not one that makes no progress. So those loops
 //! ask `ExtraTime` before they give up, and on such a host they go on. With the default deadlines:
 //!
-//! - The wait continues for at most as long again, or for 30 s if that is longer.
+//! - The extension lasts at most as long as the planned wait, or 30 s if that is longer.
 //! - The violation counts after all if no response changes while the nodes are *given* another
 //!   10 s. Time that the host withholds is not given: if it withholds 60 %, that takes 25 s.
 //! - Every look in that time must take at most a second.
@@ -31,7 +31,8 @@ pub struct ExtraTime<'a> {
     /// The samples of the host's load.
     machine: &'a Mutex<MachineLog>,
     deadlines: Deadlines,
-    /// The end of the last look that was slow, or showed a change.
+    /// The start of the current standstill: the end of the last look that was slow or showed a
+    /// change.
     still_since: Instant,
     /// True if the extension has made up for the lost time, and the nodes still made no progress.
     /// The overload then does not explain their wrong reads.
@@ -56,7 +57,7 @@ impl<'a> ExtraTime<'a> {
         }
     }
 
-    /// Returns whether a wait continues after its `planned` time.
+    /// Returns whether a wait continues after its `planned` time, and updates `is_made_up`.
     pub fn extends(&mut self, planned: Range<Instant>) -> bool {
         let (machine, now) = (self.machine.lock(), Instant::now());
         let as_std = |time: Range<Instant>| time.start.into_std()..time.end.into_std();
@@ -76,7 +77,9 @@ impl<'a> ExtraTime<'a> {
         let length = planned.end - planned.start;
         let extra_max = length.max(self.deadlines.service());
         let given = machine.time_given(&as_std(planned.clone()));
-        let can_suffice = given.div_duration_f64(length) >= needed.div_duration_f64(extra_max);
+        let share_given = given.div_duration_f64(length);
+        let share_needed = needed.div_duration_f64(extra_max);
+        let can_suffice = share_given >= share_needed;
         !self.is_made_up && can_suffice && now < planned.end + extra_max
     }
 }

@@ -5,14 +5,19 @@
 //! fails, and gives up once its node has responded to nothing for the limit `silence`. The result
 //! is a list of `MissedReads`, with an entry for each node that did not finish.
 //!
+//! A `FinalReader` has three nested loops. `read_all` goes through its share of the reads.
+//! `read_to_end` repeats one read until its result is complete and up to date. `await_answer`
+//! repeats one request until it has a response. The readers of a node share its `NodeAnswers`, and
+//! all readers share the `ReadBoard`.
+//!
 //! Every read needs a response from some node. But a healthy node may *refuse* reads, which means
 //! that it fails them promptly. Its readers then stop sooner:
 //!
-//! | the node may be | its readers stop once | listed as missed |
+//! | possible reason for the refusals | its readers stop once | listed as missed |
 //! |---|---|---|
-//! | a standby, or a follower of the only leader | one other node has served all reads | yes |
-//! | the owner of some shards | the nodes have served all reads between them | no |
-//! | either, between rounds | the nodes have served all reads between them | no |
+//! | it is a standby, or a follower of the only leader | one other node has served all reads | yes |
+//! | it has only some shards | the nodes have served all reads between them | no |
+//! | either of these, between rounds | the nodes have served all reads between them | no |
 //!
 //! The *recovery rule* watches these reads too. It demands that a node serves again within a limit,
 //! and calls a miss of that limit a *lapse*. It expects that only of a node that has responded
@@ -68,11 +73,12 @@ struct ReadBoard {
     /// For each node, the reads that it has refused, and not completed since.
     refused: BTreeMap<usize, BTreeSet<usize>>,
     /// True if one node has completed all reads.
-    has_whole_node: bool,
+    has_node_served_all: bool,
 }
 
 impl ReadBoard {
-    /// Returns whether the nodes serve all keys between them, and no single node serves them all.
+    /// Returns whether the system looks sharded: the nodes have served all reads between them, and
+    /// each node has refused some.
     fn shows_shards(&self) -> bool {
         self.unread.is_empty() && self.refused.values().all(|reads| !reads.is_empty())
     }
@@ -99,9 +105,8 @@ struct NodeAnswers {
 struct ReadLimits {
     /// The time for which a node may respond to no read at all.
     silence: Duration,
-    /// The time until which a read is repeated if the system has not come to rest, which means that
-    /// background work is still changing the response. An example is a counter that lacks some
-    /// updates.
+    /// The time until which a read is repeated if its response shows that the system has not come
+    /// to rest. For example, a failure detector may still suspect a node that was healed.
     rests_by: Instant,
     /// The time until which a read is repeated if it lacks an acknowledged write.
     catches_up_by: Instant,
@@ -112,11 +117,11 @@ struct ReadLimits {
 }
 
 impl ReadLimits {
-    fn at_end(run: &RunState, silence: Duration, settles: Duration) -> ReadLimits {
+    fn at_end(run: &RunState, silence: Duration, settle_time: Duration) -> ReadLimits {
         let now = Instant::now();
         ReadLimits {
             silence,
-            rests_by: now + settles,
+            rests_by: now + settle_time,
             // `promised_settle` is the time for which the manifest lets reads lag.
             catches_up_by: now + CATCH_UP_TIME.max(run.promised_settle),
             readers: READERS,
@@ -129,7 +134,7 @@ impl ReadLimits {
 struct FinalReader {
     run: Arc<RunState>,
     /// The position of the node in the run's list.
-    index: usize,
+    node_index: usize,
     process: u64,
     client: Box<dyn Client>,
     answers: Arc<Mutex<NodeAnswers>>,
@@ -138,28 +143,34 @@ struct FinalReader {
     /// The channel for the reader's result. Once it is closed, the reader only finishes its open
     /// request, which the history needs.
     results: mpsc::UnboundedSender<anyhow::Result<Option<MissedReads>>>,
-    /// The number of this client's reads that have failed in a row. `waited` is the time that they
-    /// took.
+    /// The number of this client's requests that have failed in a row.
     failures: u32,
+    /// The total time that those requests took.
     waited: Duration,
 }
 
 /// Performs the final reads at every node, and returns the nodes that did not complete them. A node
-/// that responds to no read for `limit` is skipped. A read is repeated for up to `settles` while
-/// the response shows that the system has not come to rest.
+/// that responds to no read for `limit` is skipped. A read is repeated for up to `settle_time`
+/// while the response shows that the system has not come to rest.
 pub async fn read_everything(
     run: &Arc<RunState>,
     limit: Duration,
-    settles: Duration,
+    settle_time: Duration,
 ) -> anyhow::Result<Vec<MissedReads>> {
     let reads = run.workload().final_reads();
     run.progress
         .set_total(reads.len() * run.client_plans().len());
     let nodes: Vec<usize> = (0..run.client_plans().len()).collect();
-    read_through(run, &reads, &nodes, ReadLimits::at_end(run, limit, settles)).await
+    read_through(
+        run,
+        &reads,
+        &nodes,
+        ReadLimits::at_end(run, limit, settle_time),
+    )
+    .await
 }
 
-/// Performs these reads at every node that has not `missed` any. Nodes that miss one are added.
+/// Performs these reads at every node that is not listed in `missed`. Adds the nodes that miss one.
 pub async fn read_at_answering_nodes(
     run: &Arc<RunState>,
     reads: &[Invocation],
@@ -170,7 +181,11 @@ pub async fn read_at_answering_nodes(
         return Ok(());
     }
 
-    let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
+    let answers = |node_index: &usize| {
+        missed
+            .iter()
+            .all(|it| it.node != run.plans[*node_index].node)
+    };
     let nodes: Vec<usize> = (0..run.client_plans().len()).filter(answers).collect();
     run.progress.set_total(reads.len() * nodes.len());
     missed.extend(
@@ -193,7 +208,10 @@ pub async fn read_between_rounds(
     let mut nodes = Vec::from_iter(0..run.client_plans().len());
     // Leave out nodes that have never responded outside a fault. The recovery rule expects no
     // response from them either.
-    nodes.retain(|index| run.recovery().has_answered_probe(run.plans[*index].node));
+    nodes.retain(|node_index| {
+        run.recovery()
+            .has_answered_probe(run.plans[*node_index].node)
+    });
 
     let has_manifest = run.system.described_in().is_some();
     let readers = if has_manifest {
@@ -225,20 +243,20 @@ async fn read_through(
     let board = Arc::new(Mutex::new(ReadBoard {
         unread: (0..reads.len()).collect(),
         refused: nodes.iter().map(|it| (*it, BTreeSet::new())).collect(),
-        has_whole_node: false,
+        has_node_served_all: false,
     }));
     let (results, mut ended) = mpsc::unbounded_channel();
-    for &index in nodes {
+    for &node_index in nodes {
         let answers = Arc::new(Mutex::new(NodeAnswers {
             count: 0,
             last: began,
             finished: 0,
         }));
         for part in 0..limits.readers {
-            let (process, client) = run.client(index);
+            let (process, client) = run.client(node_index);
             let reader = FinalReader {
                 run: Arc::clone(run),
-                index,
+                node_index,
                 process,
                 client,
                 answers: Arc::clone(&answers),
@@ -313,7 +331,7 @@ impl FinalReader {
                     self.board
                         .lock()
                         .refused
-                        .entry(self.index)
+                        .entry(self.node_index)
                         .or_default()
                         .insert(position);
                     reads.push_back((position, read));
@@ -338,7 +356,7 @@ impl FinalReader {
         let mut answers = self.answers.lock();
         answers.finished += 1;
         if answers.finished == self.limits.readers {
-            self.board.lock().has_whole_node = true;
+            self.board.lock().has_node_served_all = true;
         }
         Ok(None)
     }
@@ -351,10 +369,10 @@ impl FinalReader {
         if has_tried_all && self.board.lock().shows_shards() {
             return true;
         }
-        // Between rounds, a possible follower need not try them all if it has not served a single
-        // one.
+        // Between rounds, a node may also leave reads to others. If it has not served a single
+        // read, it is probably a follower, and need not even try them all.
         let has_tried_enough = has_tried_all || self.answers.lock().count == 0;
-        has_tried_enough && self.may_leave_reads() && self.board.lock().unread.is_empty()
+        has_tried_enough && self.may_leave_reads_to_others() && self.board.lock().unread.is_empty()
     }
 
     fn note_read(&self, position: usize) {
@@ -362,7 +380,7 @@ impl FinalReader {
         board.unread.remove(&position);
         board
             .refused
-            .entry(self.index)
+            .entry(self.node_index)
             .or_default()
             .remove(&position);
         if self.limits.is_final {
@@ -438,27 +456,27 @@ impl FinalReader {
             }
 
             let sent_at = Instant::now();
-            let done = self.run.perform(self.process, &mut *self.client, read);
-            let done = done.await?;
+            let completion = self.run.perform(self.process, &mut *self.client, read);
+            let completion = completion.await?;
             let took = sent_at.elapsed();
             self.waited += took;
             // Count a failure in advance. `count_answer` resets the count after a response.
             self.failures += 1;
 
-            let why = match &done {
+            let why = match &completion {
                 Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)
-                    if !self.run.entry.is_answer(&done) =>
+                    if !self.run.entry.is_answer(&completion) =>
                 {
                     why.clone()
                 }
                 _ => {
                     self.count_answer();
-                    return Ok(Ok(done));
+                    return Ok(Ok(completion));
                 }
             };
 
             let silent_since = self.answers.lock().last;
-            let refused = is_refusal(&self.run, &done, took);
+            let refused = is_refusal(&self.run, &completion, took);
             if self.has_asked_enough(silent_since.elapsed(), refused)
                 || refused && self.may_be_standby()
             {
@@ -473,28 +491,30 @@ impl FinalReader {
             // node may be a follower, or many requests were refused even before the first fault.
             if refused
                 && (self.run.has_standbys
-                    || self.may_leave_reads()
+                    || self.may_leave_reads_to_others()
                     || self.run.meter().are_refusals_usual())
             {
                 return Ok(Err(Unanswered::Postponed));
             }
 
             // After an unknown outcome, continue as a new process.
-            if let Completion::Info(_) = done {
-                (self.process, self.client) = self.run.client(self.index);
+            if let Completion::Info(_) = completion {
+                (self.process, self.client) = self.run.client(self.node_index);
             } else {
                 sleep(REST_AFTER_FAILURE).await;
             }
         }
     }
 
-    /// Returns whether a node has been silent for long enough to give up. A single read that hangs
-    /// gets a few more timeouts, so that the recovery rule counts it.
+    /// Returns whether a node has been silent for long enough to give up. If its reads hang, they
+    /// get `TIMEOUTS_MAX` further timeouts, so that the recovery rule can find a lapse first.
     fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
         let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
         // The rule expects a response from a node that has responded before and does not refuse.
-        let must_respond = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
-        // A run that has already failed passes a limit below that of the rule, and wants no lapse.
+        let must_respond =
+            !is_refused && rule.has_answered_probe(self.run.plans[self.node_index].node);
+        // Normally `limit` exceeds the rule's own limit. A run that has already failed passes a
+        // shorter one in order to end soon, and so does not wait for a lapse.
         let waits_for_lapse = limit > rule.limit();
         if must_respond && waits_for_lapse && rule.lapse().is_none() {
             limit += TIMEOUTS_MAX * self.run.options.timeout;
@@ -504,7 +524,7 @@ impl FinalReader {
 
     /// Returns whether this node may skip reads that another node has served: only between rounds,
     /// and only if the nodes may have roles, such as follower, in which they refuse reads.
-    fn may_leave_reads(&self) -> bool {
+    fn may_leave_reads_to_others(&self) -> bool {
         !self.limits.is_final && self.run.recovery().has_roles()
     }
 
@@ -514,7 +534,7 @@ impl FinalReader {
         let followers = self.run.meter().last_responses.followers();
         // True if every node but one is a follower, which rightly sends its clients to the leader.
         let has_only_followers = followers.len() + 1 == self.run.client_plans().len();
-        (is_declared || has_only_followers) && self.board.lock().has_whole_node
+        (is_declared || has_only_followers) && self.board.lock().has_node_served_all
     }
 
     fn count_answer(&mut self) {
@@ -527,7 +547,7 @@ impl FinalReader {
     }
 
     fn missed_read(&self, read: &Invocation) -> MissedReads {
-        let node = self.run.plans[self.index].node;
+        let node = self.run.plans[self.node_index].node;
         MissedReads {
             node,
             reads: 1,

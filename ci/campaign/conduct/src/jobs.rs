@@ -30,24 +30,27 @@ use super::settling::{BACKLOG_FACTOR, poll_interval};
 /// when a new one arrives.
 const WAKE_UP_TIME: Duration = Duration::from_secs(5);
 
-/// A worker that is restarting or connecting again may miss a job in this time, and wait for the next one.
+/// The time that a worker may need to restart or to connect again. It may miss a job that is
+/// submitted meanwhile, and notice it only when the next one comes.
 const RECONNECT_TIME: Duration = Duration::from_secs(5);
 
+/// A client that submits jobs and asks whether they have run. Its operations are in the history.
 pub struct JobWatch<'a> {
     run: &'a RunState,
     /// The time in which a new job must run.
-    limit: Duration,
+    new_job_limit: Duration,
     /// The time in which a job that a fault has left behind must run.
-    settle: Duration,
+    settle_limit: Duration,
     /// The position of the node to ask. An error moves it on to the next node.
-    index: usize,
+    node_index: usize,
+    /// The client of that node, with its process number in the history. An error drops it.
     client: Option<(u64, Box<dyn Client>)>,
     last_error: String,
 }
 
 /// The end of a wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum WaitEnd {
     Done,
     /// The workers were still getting through jobs when the wait had taken `BACKLOG_FACTOR` (4)
     /// times its limit.
@@ -62,9 +65,9 @@ impl<'a> JobWatch<'a> {
         run.workload().as_jobs()?;
         Some(JobWatch {
             run,
-            limit: plan.recovery_limit(),
-            settle: plan.load.settle,
-            index: 0,
+            new_job_limit: plan.recovery_limit(),
+            settle_limit: plan.load.settle,
+            node_index: 0,
             client: None,
             last_error: String::new(),
         })
@@ -72,7 +75,7 @@ impl<'a> JobWatch<'a> {
 
     /// Refuses a system that runs no job without faults, and a driver that cannot tell.
     pub async fn try_without_faults(&mut self) -> anyhow::Result<()> {
-        let (name, limit) = (self.run.system.name(), self.limit);
+        let (name, limit) = (self.run.system.name(), self.new_job_limit);
         // The workload's probe asks for a job that no client submits.
         let probe = self.run.workload().probe();
         if let Some(answer) = self.perform(&probe).await?
@@ -89,7 +92,7 @@ impl<'a> JobWatch<'a> {
                 self.last_error
             );
         }
-        if self.await_all(limit).await? != Progress::Done {
+        if self.await_all(limit).await? != WaitEnd::Done {
             refuse!(
                 "{name} ran no job within {limit:?}, without any fault; is a worker running, and does `runs` see \
                  what it records? A long job needs `recovery` under [limits]"
@@ -98,31 +101,34 @@ impl<'a> JobWatch<'a> {
         Ok(())
     }
 
-    /// Waits during the load until a new job has run. A job that is missing may still come, so only
-    /// workers that run nothing at all end the load.
+    /// Waits during the load until a new job has run. Returns a symptom, which ends the load, only
+    /// if the queue accepts no job, or its workers run none at all. An older job that is missing is
+    /// no reason yet, because the queue may still deliver it.
     pub async fn check_workers(&mut self) -> anyhow::Result<Option<Symptom>> {
         let before = self.jobs().last_submitted();
         let has_new_run = |jobs: &Jobs| jobs.last_done() > before;
 
-        let mut progress = Progress::Stopped;
+        let mut end = WaitEnd::Stopped;
         // A worker that is reconnecting may miss the first job. So wait only briefly for that job,
         // and give the whole limit to a second one.
-        for limit in [RECONNECT_TIME.min(self.limit), self.limit] {
-            if progress == Progress::Stopped {
+        for limit in [RECONNECT_TIME.min(self.new_job_limit), self.new_job_limit] {
+            if end == WaitEnd::Stopped {
                 if !self.submit().await? {
                     return Ok(Some(Symptom::RefusedJobs));
                 }
-                progress = self.await_until(limit, &has_new_run).await?;
+                end = self.await_until(limit, &has_new_run).await?;
             }
         }
-        if progress != Progress::Stopped {
+        if end != WaitEnd::Stopped {
             return Ok(None);
         }
 
         let _pause = self.run.gate.close(self.run.options.timeout).await;
-        // Jobs that later ones have overtaken may still be delivered again, so they are not overdue.
+        // If a later job has run, an earlier one may still be waiting for its redelivery. It has
+        // not had the time for that, so it must not be reported as overdue.
         self.jobs().forget_overtaken();
-        self.probe_overdue(WAKE_UP_TIME.min(self.limit)).await?;
+        self.probe_overdue(WAKE_UP_TIME.min(self.new_job_limit))
+            .await?;
         Ok(Some(Symptom::StalledJobs))
     }
 
@@ -130,25 +136,27 @@ impl<'a> JobWatch<'a> {
     /// `Right` if they have, `Shrinking` if the workers are only slow, and otherwise `Stalled`.
     pub async fn settle(&mut self) -> anyhow::Result<Settlement> {
         let began = Instant::now();
-        let mut progress = self.await_all(RECONNECT_TIME.min(self.settle)).await?;
-        if progress != Progress::Done {
+        let mut end = self
+            .await_all(RECONNECT_TIME.min(self.settle_limit))
+            .await?;
+        if end != WaitEnd::Done {
             let jobs = plural(self.jobs().count_pending() as u64, "job");
             self.run.progress.print_line(&format!(
                 "still waiting: {jobs} did not run yet; `limits.settle` allows {:?}",
-                self.settle
+                self.settle_limit
             ));
-            progress = self.await_redelivery().await?;
+            end = self.await_redelivery().await?;
         }
 
-        Ok(match progress {
-            Progress::Done => Settlement::Right,
-            Progress::Slow => Settlement::Shrinking {
+        Ok(match end {
+            WaitEnd::Done => Settlement::Right,
+            WaitEnd::Slow => Settlement::Shrinking {
                 // Each job counts as a key.
                 keys: self.jobs().count_pending(),
                 time: began.elapsed(),
             },
-            Progress::Stopped => {
-                self.probe_overdue(self.limit).await?;
+            WaitEnd::Stopped => {
+                self.probe_overdue(self.new_job_limit).await?;
                 Settlement::Stalled
             }
         })
@@ -156,7 +164,7 @@ impl<'a> JobWatch<'a> {
 
     /// Gives the queue time to deliver a job again whose acknowledgement the last fault has lost.
     pub async fn await_repeats(&self) {
-        let time = self.limit.min(self.settle);
+        let time = self.new_job_limit.min(self.settle_limit);
         self.run
             .progress
             .print_line(&format!("waiting {time:?} for jobs that run again"));
@@ -166,23 +174,23 @@ impl<'a> JobWatch<'a> {
     /// Waits for the queue to deliver the pending jobs again. It may deliver old jobs in batches,
     /// as Celery does, and a batch may have only jobs that have run before. Such repeats show that
     /// the queue is at work, so they start another wait.
-    async fn await_redelivery(&mut self) -> anyhow::Result<Progress> {
+    async fn await_redelivery(&mut self) -> anyhow::Result<WaitEnd> {
         let mut repeats = self.count_repeats().await?;
         // As with any other progress, the limit may grow only by this factor.
         for _ in 0..BACKLOG_FACTOR {
-            let progress = self.await_all(self.settle).await?;
-            if progress != Progress::Stopped {
-                return Ok(progress);
+            let end = self.await_all(self.settle_limit).await?;
+            if end != WaitEnd::Stopped {
+                return Ok(end);
             }
 
             let before = std::mem::replace(&mut repeats, self.count_repeats().await?);
             // An unknown count, `None`, is less than any known one.
             let has_new_repeats = repeats > before;
             if !has_new_repeats {
-                return Ok(Progress::Stopped);
+                return Ok(WaitEnd::Stopped);
             }
         }
-        Ok(Progress::Slow)
+        Ok(WaitEnd::Slow)
     }
 
     /// Counts the executions of all jobs, without the first of each. `None` if a read fails.
@@ -211,7 +219,7 @@ impl<'a> JobWatch<'a> {
 
         let before = self.jobs().last_submitted();
         let has_new_run = |jobs: &Jobs| jobs.last_done() > before;
-        if self.submit().await? && self.await_until(limit, &has_new_run).await? == Progress::Done {
+        if self.submit().await? && self.await_until(limit, &has_new_run).await? == WaitEnd::Done {
             self.await_all(WAKE_UP_TIME.min(limit)).await?;
         }
         self.read_finally().await
@@ -227,7 +235,7 @@ impl<'a> JobWatch<'a> {
         Ok(())
     }
 
-    async fn await_all(&mut self, limit: Duration) -> anyhow::Result<Progress> {
+    async fn await_all(&mut self, limit: Duration) -> anyhow::Result<WaitEnd> {
         self.await_until(limit, &|jobs| jobs.count_pending() == 0)
             .await
     }
@@ -238,25 +246,27 @@ impl<'a> JobWatch<'a> {
         &mut self,
         limit: Duration,
         is_done: &(dyn Fn(&Jobs) -> bool + Sync),
-    ) -> anyhow::Result<Progress> {
+    ) -> anyhow::Result<WaitEnd> {
         let began = Instant::now();
         let mut last_progress = began;
-        let mut count = self.jobs().count_done();
+        let mut done_count = self.jobs().count_done();
         loop {
+            // Take this time before the reads, so that `Stopped` rests on reads that began after
+            // the whole limit had passed.
             let without_progress = last_progress.elapsed();
             self.read_pending().await?;
             if is_done(&self.jobs()) {
-                return Ok(Progress::Done);
+                return Ok(WaitEnd::Done);
             }
 
             let latest = self.jobs().count_done();
-            if latest > count {
+            if latest > done_count {
                 if began.elapsed() >= BACKLOG_FACTOR * limit {
-                    return Ok(Progress::Slow);
+                    return Ok(WaitEnd::Slow);
                 }
-                (count, last_progress) = (latest, Instant::now());
+                (done_count, last_progress) = (latest, Instant::now());
             } else if without_progress >= limit {
-                return Ok(Progress::Stopped);
+                return Ok(WaitEnd::Stopped);
             }
             sleep(poll_interval(last_progress.elapsed())).await;
         }
@@ -298,20 +308,23 @@ impl<'a> JobWatch<'a> {
     async fn perform(&mut self, invocation: &Invocation) -> anyhow::Result<Option<Value>> {
         let (process, client) = self
             .client
-            .get_or_insert_with(|| self.run.client(self.index));
+            .get_or_insert_with(|| self.run.client(self.node_index));
         let completion = self
             .run
             .perform(*process, client.as_mut(), invocation)
             .await?;
-        // The `0` is the number of a worker, which this workload ignores.
-        self.run.workload().observe(0, invocation, &completion);
+        // The workload updates its list of pending jobs. It ignores which client this was.
+        let any_client = 0;
+        self.run
+            .workload()
+            .observe(any_client, invocation, &completion);
 
         match completion {
             Completion::Ok(answer) => Ok(Some(answer)),
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
                 self.last_error = why;
                 self.client = None;
-                self.index += 1;
+                self.node_index += 1;
                 Ok(None)
             }
         }

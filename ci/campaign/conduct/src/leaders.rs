@@ -1,6 +1,19 @@
 //! Records which node led when, by polling every node with its probe during the load. The report
 //! draws the roles, and uses them to explain a violation. An *epoch* is a leader's term or ballot,
 //! and 0 if it is unknown.
+//!
+//! The polls give two records. `leaders` is the best estimate of each leadership, and may rest on a
+//! node's log, or on how long it says it has led. `roles` has only what probes have shown, so it
+//! has gaps. Suppose that n1 is polled four times, in seconds:
+//!
+//! ```text
+//! polls     0.0 leads   0.5 leads   2.0 leads   2.5 follows
+//! leaders   from 0.0 until 2.5
+//! roles     leads from 0.0 until 0.5, leads at 2.0, follows at 2.5
+//! ```
+//!
+//! An election fits between two polls that are more than `PROBE_GAP_MAX_MS` apart, so `roles` says
+//! nothing about the time from 0.5 to 2.0.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,23 +27,24 @@ use tribunal_report::roles::{PROBE_GAP_MAX_MS, ProbedRole};
 use tribunal_report::run::Leadership;
 use tribunal_runtime::adapter::{Capability, NodeStatus};
 
-/// The shortest pause between polls. Ten polls a second reduced the throughput of a busy cluster by
-/// a tenth. With two, most roles during short faults were unknown.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest *pause*: the time from the start of one poll to that of the next. Four polls a
+/// second are a compromise. Ten reduced the throughput of a busy cluster by a tenth. With only two,
+/// most roles during short faults were unknown.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
 
-/// The ratio of the pause between polls to the time of one poll, if responses are slow.
+/// The ratio of the pause to the time that one poll takes. Slow polls thus come less often.
 const PAUSE_FACTOR: u32 = 20;
 
-/// The longest pause between polls. Polls that are more than `PROBE_GAP_MAX_MS` apart show no role.
-/// The margin is for timers on a busy host.
+/// The longest pause. It stays below `PROBE_GAP_MAX_MS`, or `roles` would consist of gaps. The
+/// margin is for late timers on a busy host.
 const PAUSE_MAX: Duration = Duration::from_millis(PROBE_GAP_MAX_MS - 200);
 
-/// The longest poll at which polling is still used. Slower polls would fill more than a fifth of
-/// the run.
+/// If one poll takes longer than this, the run does not poll at all. Even with the longest pause,
+/// such polls would fill more than a fifth of the run.
 const POLL_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// The duration from which a failed probe has probably hit its time limit, which is at least a
-/// second by default.
+/// The duration from which a probe is *slow*. If it has failed, it has probably hit its time limit,
+/// which is at least a second by default.
 const SLOW_PROBE: Duration = Duration::from_millis(900);
 
 /// The leaderships and roles that the polls have shown so far.
@@ -41,11 +55,11 @@ pub struct RoleLog {
     /// The periods in which all probes of a node had the same result. Unlike `leaders`, these also
     /// show when a node was certainly not leading.
     pub roles: Vec<ProbedRole>,
-    /// The nodes whose role comes only from their logs, or from nowhere. `roles` leaves them out,
-    /// because it holds only the results of probes.
+    /// The nodes that no probe asks for their role. If their status has a role, it comes from their
+    /// log, so `roles` leaves them out.
     unasked: Vec<Node>,
-    /// For each node, the position in `roles` that its next probe may extend, and its epoch if it
-    /// leads.
+    /// Each node's current period, which its next probe may extend: the period's index in `roles`,
+    /// and the node's epoch if it leads.
     open: BTreeMap<Node, (usize, Option<u64>)>,
 }
 
@@ -80,7 +94,7 @@ fn choose_pause(poll_time: Duration) -> Option<Duration> {
     if poll_time > POLL_TIME_MAX {
         return None;
     }
-    Some((PAUSE_FACTOR * poll_time).clamp(POLL_INTERVAL, PAUSE_MAX))
+    Some((PAUSE_FACTOR * poll_time).clamp(PAUSE_MIN, PAUSE_MAX))
 }
 
 /// Ends the polls, and returns the log with the leaders in the order of their elections.
@@ -115,7 +129,8 @@ impl RoleLog {
     /// | slow, and the node leads | unchanged | updated |
     /// | slow, and the node does not lead | unchanged | unchanged |
     ///
-    /// A role is recorded for the time of the request, which a slow response says little about.
+    /// `time` runs from the request to the response, and the result is recorded for its start. A
+    /// slow response may describe a much later time, so it is not exact enough for `roles`.
     fn add(&mut self, node: Node, time: Range<Duration>, status: Option<NodeStatus>) {
         let leader = status.as_ref().filter(|it| it.leads);
         if status.is_none() || self.unasked.contains(&node) {
@@ -154,8 +169,10 @@ impl RoleLog {
 }
 
 /// Updates the leaderships with one response. `leads` is the epoch in which the node leads, and for
-/// how long it has led. Unless the response continues the node's open leadership, that ends, and a
-/// new one begins if the node leads.
+/// how long it has led. A leadership is *open* until it has an `until_ms`.
+///
+/// If the node leads in the epoch of its open leadership, nothing changes. Otherwise the open
+/// leadership ends, and a new one begins if the node leads.
 fn update_leaderships(
     all: &mut Vec<Leadership>,
     node: Node,
@@ -170,7 +187,7 @@ fn update_leaderships(
     // that line has been read, and at the end if the log already says that the node stepped down.
     if let (Some(last), Some((epoch, _))) = (&mut last, leads)
         && last.until_ms.is_none()
-        && last.epoch.min(epoch) == 0
+        && (last.epoch == 0 || epoch == 0)
     {
         last.epoch = last.epoch.max(epoch);
         return;
@@ -184,11 +201,12 @@ fn update_leaderships(
         }
         last.until_ms.get_or_insert(at_ms);
     }
+
     all.extend(leads.map(|(epoch, led_for)| Leadership {
         node,
         epoch,
-        // If the same epoch resumes, start at this poll, because a leader that was paused counts
-        // the pause in its time.
+        // A new leadership began `led_for` ago. But a leader may resume its old epoch, as after it
+        // was paused. Its `led_for` then includes the interruption, so start at this poll.
         from_ms: if has_same_epoch {
             at_ms
         } else {

@@ -110,7 +110,7 @@ pub struct Conductor<'a> {
     /// Polls the number of requests that each node has executed.
     shares: Option<SharePoller>,
     /// Samples the times at which nodes send data to each other.
-    calls: CallWatch,
+    traffic: CallWatch,
     /// Samples how busy the host is.
     machine: MachineWatch,
     /// Checks all the time that the system serves again within its limit after a heal.
@@ -147,7 +147,7 @@ impl<'a> Conductor<'a> {
             in_doubt: None,
             leaders: None,
             shares: None,
-            calls: CallWatch::default(),
+            traffic: CallWatch::default(),
             machine: MachineWatch::start(),
             running,
         })
@@ -162,13 +162,15 @@ impl<'a> Conductor<'a> {
             () = interrupt.wait() => false,
         };
         if serves {
-            // Calls are needed only to judge the connections between named services.
-            if self.plan.system.info.stack().is_some() {
-                self.calls.start(&self.running.live);
+            // Only a manifest with `[service.NAME]` has connections between services to check.
+            let has_named_services = self.plan.system.info.stack().is_some();
+            if has_named_services {
+                self.traffic.start(&self.running.live);
             }
-            // A cluster may need far longer to serve than its nodes need to be ready. So a plain
-            // cluster counts the time until it served as its start time. With containers or several
-            // services, each service keeps its own time.
+            // The plan fits the faults to the time that the system takes to start. So far, that is
+            // the time until its nodes were ready. But a cluster may need far longer to serve, so
+            // use that time instead. With containers or several services (`is_composed`), each
+            // service keeps its own time.
             if !self.plan.system.info.is_composed() {
                 let start = self.running.began.elapsed();
                 self.running.start_times = [(self.plan.system.name().to_owned(), start)].into();
@@ -180,10 +182,10 @@ impl<'a> Conductor<'a> {
         }
 
         if serves && !interrupt.is_set() {
-            // Faults on other hosts would outlast the harness, so their heal is never abandoned.
+            // At the deadline of `--for`, the load heals its faults and ends. If that takes more
+            // than a few seconds, `overdue` completes, and the load is abandoned. A run on other
+            // hosts never does that, because its faults would outlast the harness.
             let is_local = !self.plan.system.info.is_remote();
-            // `overdue` completes if the load has not wound down some time after the deadline of
-            // `--for`. Only a local run then gives up on the load.
             let overdue = interrupt.overdue();
             tokio::select! {
                 done = self.run_load(interrupt) => done?,
@@ -194,7 +196,7 @@ impl<'a> Conductor<'a> {
         }
         self.course.interrupted |= interrupt.is_set();
 
-        // The phases after the heal stop early on an interrupt or a flood of output.
+        // The phases after the heal stop early on an interrupt or a flood.
         if serves && !self.course.has_ended_early() {
             let flood = flood::await_flood(&self.plan.system, self.folder);
             tokio::select! {
@@ -233,8 +235,9 @@ impl<'a> Conductor<'a> {
         };
         let program =
             tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
-        // Likewise, end the record of calls first, because nodes talk while they shut down.
-        let call_times = self.calls.finish().await;
+        // Likewise, end the record of traffic first, because nodes talk while they shut down. A
+        // *call* is a connection from one node to another here.
+        let call_times = self.traffic.finish().await;
         let calls = live.links.observed_calls();
         if !keeps_running {
             self.running.stop().await;
@@ -279,8 +282,11 @@ impl<'a> Conductor<'a> {
         (record, self.running)
     }
 
-    /// Aborts the readers that are still running after Ctrl-C. Records a *lapse* that came after
-    /// the rounds: a kind of operation that failed for longer than the recovery limit.
+    /// Aborts the extra clients that are still running after Ctrl-C, and the `recovery_watch`.
+    ///
+    /// That watch may have found a *lapse*: a kind of operation that failed for longer than the
+    /// recovery limit. A lapse that came after the rounds is not in the `course` yet, so it is
+    /// recorded here.
     fn end_clients(&mut self) {
         let run = &self.running.live.run;
         run.side_clients.lock().abort_all();
@@ -293,8 +299,9 @@ impl<'a> Conductor<'a> {
             && self.course.lapse().is_none()
             && self.course.stuck.is_none()
         {
-            let after = self.course.faults.first().map(|_| "the heal".to_owned());
-            self.course.breakdown = Some(Breakdown::of_lapse(lapse, after));
+            let had_faults = !self.course.faults.is_empty();
+            let preceding_event = had_faults.then(|| "the heal".to_owned());
+            self.course.breakdown = Some(Breakdown::of_lapse(lapse, preceding_event));
         }
     }
 

@@ -1,11 +1,13 @@
 //! Runs the load, in which clients and faults run at the same time, and then the heal. This is a
 //! part of the `Conductor`, which takes a run through its phases. `run_load` has these steps:
 //!
-//! 1. Start the observers, and run the burst of contention.
+//! 1. Start polling the nodes for their roles and their shares of the requests. Then let many
+//!    clients race for a few keys, without faults.
 //! 2. Adapt the *schedule*, the list of random faults, to what the start has shown.
-//! 3. Start the clients, the user's tests and the nemesis.
+//! 3. Start the workload's clients (the *workers*), the user's own test commands, and the nemesis.
 //! 4. Play rounds of faults until there are no more, or until an event ends the load (`LoadEnd`).
-//! 5. Heal all faults, and wait for the open operations.
+//!    Meanwhile, the `LiveCheck` checks the history as it grows.
+//! 5. Heal all faults, and wait for the open operations and tests.
 //!
 //! The observations go into the run's `Course`, from which the verdict is decided.
 
@@ -43,8 +45,8 @@ const PACE_STREAM: u64 = 0x7061_6365;
 /// The tasks that work on the cluster during the load.
 struct LoadTasks {
     workers: Workers,
-    /// The tasks that execute the user's tests. Antithesis calls such test commands drivers.
-    drivers: JoinSet<anyhow::Result<()>>,
+    /// The tasks that execute the user's test commands.
+    test_tasks: JoinSet<anyhow::Result<()>>,
     nemesis: Nemesis,
     /// The errors from writing the nemesis's events to the history.
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
@@ -81,7 +83,6 @@ impl Conductor<'_> {
     pub(super) async fn run_load(&mut self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
-        // Count each node's share of the requests.
         self.shares = SharePoller::spawn(&live.run).await;
         // Run a burst of contention without faults, if the plan has one.
         tokio::select! {
@@ -123,9 +124,9 @@ impl Conductor<'_> {
     pub(super) fn spawn_workers(&self) -> Workers {
         let (live, load) = (&self.running.live, &self.plan.load);
 
-        // `patience` is the time after which a new client takes over from a waiting one. With
-        // locks, wait for the full timeout, because a client that gets a lock late must still be
-        // there to release it.
+        // After `patience`, a new client takes over from one that waits for a response. With locks,
+        // wait for the full timeout, because a client that gets a lock late must still be there to
+        // release it.
         let patience = match load.workload.object {
             ObjectKind::Locks => load.timeout.0,
             _ => load.patience.0,
@@ -145,8 +146,11 @@ impl Conductor<'_> {
 
     fn spawn_tasks(&self) -> LoadTasks {
         let workers = self.spawn_workers();
-        let drivers = match &self.tests {
-            Some(tests) => tests.spawn_drivers(!self.schedule.faults.is_empty()),
+        let test_tasks = match &self.tests {
+            Some(tests) => {
+                let has_faults = !self.schedule.faults.is_empty();
+                tests.spawn_drivers(has_faults)
+            }
             None => JoinSet::new(),
         };
         let (nemesis, errors) = create_nemesis(&self.running.live);
@@ -157,12 +161,13 @@ impl Conductor<'_> {
         }
         LoadTasks {
             workers,
-            drivers,
+            test_tasks,
             nemesis,
             errors,
         }
     }
 
+    /// Bundles the parts of the run that the rounds need. The load's time counts from this call.
     pub(super) fn running_load<'a>(&'a self, nemesis: &'a Nemesis) -> RunningLoad<'a> {
         RunningLoad {
             plan: &self.plan,
@@ -185,7 +190,7 @@ impl Conductor<'_> {
         // Move the course out, so that the rounds can change it while `self` is borrowed.
         let mut course = std::mem::take(&mut self.course);
         let live = &*self.running.live;
-        let (run, exits) = (&live.run, &self.running.exits);
+        let (run, unexpected_exits) = (&live.run, &self.running.exits);
         let flood = flood::await_flood(&self.plan.system, self.folder);
         let load = self.running_load(&tasks.nemesis);
 
@@ -204,13 +209,14 @@ impl Conductor<'_> {
             // These events end the run early.
             flood = flood => LoadEnd::Flood(flood),
             end = await_violation(load, self.live_check, &mut violation_seen_at) => end,
+            // The user's own model or clients have made a mistake.
             () = run.await_own_failure() => LoadEnd::Stopped,
             () = interrupt.wait() => LoadEnd::Interrupted,
-            Err(error) = join_all(&mut tasks.drivers) => {
+            Err(error) = join_all(&mut tasks.test_tasks) => {
                 // A test that fails before the first fault returns a usage error, which blames the
                 // user's set-up. That blame is wrong if the system itself has failed.
-                let is_due_to_system =
-                    is_usage(&error) && (!exits.is_empty() || run.outputs.has_violation());
+                let is_due_to_system = is_usage(&error)
+                    && (!unexpected_exits.is_empty() || run.outputs.has_violation());
                 if !is_due_to_system {
                     return Err(error);
                 }
@@ -223,8 +229,8 @@ impl Conductor<'_> {
             error = tasks.workers.await_failure() => return Err(error),
             Some(error) = tasks.errors.recv() => return Err(error),
         };
-        // Stop the workers first, because the round loop may be holding the clients back until it
-        // is dropped.
+        // The round loop may have paused the clients, and dropping it lets them go on. So stop them
+        // first.
         tasks.workers.stop();
         drop(rounds);
 
@@ -258,41 +264,43 @@ impl Conductor<'_> {
             tests.end_load();
         }
 
-        // Do not repeat a heal that failed in the last round. It has had its time.
+        // `healing` lists unhealed faults only if the heal after the last round has failed. That
+        // heal has used up its time limit, so do not try again.
         if self.course.healing.complete() {
             self.course.healing = tasks.nemesis.heal_all().await;
         }
 
-        self.end_drivers(&mut tasks.drivers, interrupt).await?;
+        self.end_tests(&mut tasks.test_tasks, interrupt).await?;
         tasks.workers.join().await?;
         self.collect_exits();
         Ok(())
     }
 
-    /// Waits for the executions of tests that are running after the heal.
-    async fn end_drivers(
+    /// Waits for the test commands that are still running after the heal. Kills them instead if the
+    /// run ends early.
+    async fn end_tests(
         &mut self,
-        drivers: &mut JoinSet<anyhow::Result<()>>,
+        test_tasks: &mut JoinSet<anyhow::Result<()>>,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
         let Some(tests) = &self.tests else {
             return Ok(());
         };
-        // After a crash, do not wait, because a test may wait for the crashed node until its time
-        // limit.
-        if !self.course.has_ended_early() && self.running.exits.is_empty() {
-            // `false`: the run does not end early, so running tests may finish.
-            tests.end_heal(false);
+        // A node that has exited by itself stays down, and a test may wait for it until the test's
+        // time limit. So such an exit ends the run early too.
+        let ends_early = self.course.has_ended_early() || !self.running.exits.is_empty();
+        if !ends_early {
+            tests.end_heal(ends_early);
             tokio::select! {
-                ended = join_all(drivers) => return ended,
+                ended = join_all(test_tasks) => return ended,
                 () = interrupt.wait() => self.course.interrupted = true,
             }
         }
 
-        // The run ends early (`true`), so kill the tests. It has its result, so ignore errors about
-        // the tests' set-up.
-        tests.end_heal(true);
-        while let Err(error) = join_all(drivers).await {
+        // Kill the tests. The run already has its result, so ignore errors about their set-up.
+        let must_kill = true;
+        tests.end_heal(must_kill);
+        while let Err(error) = join_all(test_tasks).await {
             if !is_usage(&error) {
                 return Err(error);
             }
@@ -301,8 +309,8 @@ impl Conductor<'_> {
     }
 }
 
-/// Prints the first violation when it is seen, and notes its time. Returns only if the load is to
-/// stop there, within its round.
+/// Prints the first violation when it is seen, and notes its time. Returns if the load must stop at
+/// once, in the middle of its round. Otherwise, this function never returns.
 async fn await_violation(
     load: RunningLoad<'_>,
     live_check: &dyn LiveCheck,
@@ -335,9 +343,10 @@ async fn await_violation(
         };
     }
 
-    // Otherwise the loop of rounds decides. It ends at a violation only if the user has set no
-    // `--time`. And only a *paced* load, whose faults wait for the system, is cut into short
-    // rounds.
+    // Otherwise the loop of rounds decides, and this only tells the user what to expect. With
+    // `--time`, the load keeps its length. Without it, the loop ends after the current round. That
+    // is soon only in a *paced* load, where each fault waits until the system works again, since
+    // only such a load has short rounds.
     let has_open_time = load.plan.time.can_grow;
     progress.print_line(if has_open_time && load.plan.is_paced() {
         "the run ends after this round; after mere stale reads it goes on, to look for lost writes"
@@ -372,16 +381,17 @@ pub(super) fn create_nemesis(
 
 /// Returns time limits with which the nemesis waits as long as the system may take.
 fn nemesis_limits(system: &dyn System) -> Limits {
-    let (default, patience) = (Limits::default(), system.patience());
-    // `all` limits the final heal of all faults. It grows with the time that a restart may take
-    // beyond the default.
+    let (default, node_timeouts) = (Limits::default(), system.patience());
+    let extra_restart_time = node_timeouts.restart.saturating_sub(default.ready);
     let mut limits = Limits {
-        leader: patience.status + Duration::from_millis(500),
-        ready: patience.restart,
-        all: default.all + 2 * patience.restart.saturating_sub(default.ready),
+        // The limit for asking the nodes for their roles.
+        leader: node_timeouts.status + Duration::from_millis(500),
+        ready: node_timeouts.restart,
+        // The limit for the final heal of all faults, which may have to restart nodes.
+        all: default.all + 2 * extra_restart_time,
         ..default
     };
-    // Faults on other hosts go through commands, which need time of their own.
+    // Faults on other hosts go through commands, each of which may take up to `command::LIMIT`.
     if system.is_elsewhere() {
         limits.process += command::LIMIT;
         limits.all = limits.all.max(3 * command::LIMIT);

@@ -4,8 +4,8 @@
 //!
 //! As in any run, the `Conductor` drives the phases and notes its observations in `course`. Its
 //! field `running.live` is the handle on the nodes, and `live.run` the state that the clients
-//! share. Once the user ends the load, it heals all faults, waits for the recovery (quiet), reads
-//! everything back, and compares the replicas (digests).
+//! share. Once the user ends the load, the conductor heals all faults, waits for the recovery
+//! (quiet), reads everything back, and compares the replicas (digests).
 //!
 //! ```text
 //!   start ── up ── heal ── quiet ── final reads ── digests ── stop
@@ -69,27 +69,28 @@ impl Conductor<'_> {
         announce: Announce<'_>,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
-        let serves = tokio::select! {
-            serves = self.await_service() => serves?,
+        let is_up = tokio::select! {
+            is_up = self.await_service() => is_up?,
             () = interrupt.wait() => false,
         };
-        if !serves {
+        if !is_up {
             self.course.interrupted = interrupt.is_set();
             return Ok(());
         }
 
         let mut tasks = self.begin_session().await;
         let run = Arc::clone(&self.running.live.run);
+        // Erase the progress line of the start, to make room for the announcement.
         run.progress.finish();
         announce(&tasks.session.outline())?;
 
-        // The ticker updates the progress line.
+        // While Tribunal's clients work, a new progress line shows their counts.
         let _ticker = self.plan.has_clients().then(|| spawn_ticker(&run));
-        let taken = self.take_requests(socket, &mut tasks, interrupt).await;
+        let requests_result = self.take_requests(socket, &mut tasks, interrupt).await;
 
         // Heal before returning an error, because faults on other hosts would outlast the harness.
-        let healed = self.end_session(tasks).await;
-        taken.and(healed)?;
+        let heal_result = self.end_session(tasks).await;
+        requests_result.and(heal_result)?;
 
         if !self.course.has_ended_early() {
             self.run_after_heal().await?;
@@ -97,6 +98,7 @@ impl Conductor<'_> {
         Ok(())
     }
 
+    /// Begins the load: starts the pollers, the nemesis and Tribunal's clients (`workers`), if any.
     async fn begin_session(&mut self) -> SessionTasks {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
@@ -167,6 +169,7 @@ impl Conductor<'_> {
         }
     }
 
+    /// Stops the clients, heals all faults, and records them for the verdict.
     async fn end_session(&mut self, mut tasks: SessionTasks) -> anyhow::Result<()> {
         let session = &tasks.session;
         // Record what the user has said through the socket: which faults need not take effect, and

@@ -16,23 +16,27 @@ use tribunal_own::RunProperties;
 use tribunal_plan::system::SystemPlan;
 use tribunal_terminal::units::HumanTime;
 
-/// The number of election timeouts before the first check, as in a simulation. By then, every timer
-/// that was set has expired. The pause then doubles, because each check replays the whole traces.
+/// The number of election timeouts before the first replay. By then, every timer that was set has
+/// expired. A simulation waits as long. The pause then doubles, because each replay takes the whole
+/// traces.
 const FIRST_PAUSE_TIMEOUTS: u32 = 3;
 
-/// Returns whether every property for the end has held within `limit`. Also false if the protocol
-/// has no such property. This decides no verdict: the traces are checked again after the run. That
-/// check may skip the state in which the properties held, so `true` overrules it if it finds them
-/// unmet at the end.
+/// Returns whether all properties of the end came true within `limit`. Also false if the protocol
+/// has no such property.
+///
+/// The verdict comes from a later replay, after the run. A property of the end only has to come
+/// true once. But to save time, that replay evaluates it in only some states, and may miss the one
+/// in which it held. So if this function has returned true, the verdict ignores an unmet property
+/// of the end.
 pub async fn await_ends(
     cluster: &LiveCluster,
     system: &SystemPlan,
     limit: Duration,
 ) -> anyhow::Result<bool> {
-    let Some((own, server)) = system.info.own_protocol() else {
+    let Some((protocol, server)) = system.info.own_protocol() else {
         return Ok(false);
     };
-    if !(own.own_properties)().iter().any(|it| it.is_of_end()) {
+    if !(protocol.own_properties)().iter().any(|it| it.is_of_end()) {
         return Ok(false);
     }
     let plans = cluster.run.plans.iter();
@@ -45,29 +49,30 @@ pub async fn await_ends(
     let mut has_printed_notice = false;
     loop {
         sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
-        let is_last_look = Instant::now() >= deadline;
+        let is_last_replay = Instant::now() >= deadline;
         pause *= 2;
 
         // Ask for the statuses, because a node flushes its trace before it reports its status.
         cluster.statuses().await;
         let traces = traces.clone();
-        let look = move || (own.check_run)(server, &traces, RunProperties::OfEnd);
-        let found = tokio::task::spawn_blocking(look).await;
+        let replay = move || (protocol.check_run)(server, &traces, RunProperties::OfEnd);
+        let replayed = tokio::task::spawn_blocking(replay).await;
 
         // The check after the run reports a trace that cannot be read.
-        let Ok(found) = found.context("a checker panicked")? else {
+        let Ok(replayed) = replayed.context("a checker panicked")? else {
             return Ok(false);
         };
         // `is_complete` means that the replay reached the end of every trace, or a violation. A
         // protocol may run one independent instance of itself for each key. The end of an instance
         // cannot be checked until every node has started it.
-        let have_held =
-            found.is_complete && found.violation.is_none() && !found.has_unstarted_instance;
-        if have_held || is_last_look {
+        let have_held = replayed.is_complete
+            && replayed.violation.is_none()
+            && !replayed.has_unstarted_instance;
+        if have_held || is_last_replay {
             return Ok(have_held);
         }
 
-        if let Some(unmet) = found.violation
+        if let Some(unmet) = replayed.violation
             && !has_printed_notice
         {
             has_printed_notice = true;

@@ -1,7 +1,14 @@
 //! Compares the replicas of a third-party system by the state that its `digest` command prints.
 //!
-//! A printed state has no log position, so a replica that lags looks like one that is wrong. A
-//! replica is blamed only when no replica has changed for a long time.
+//! This happens at the end of a run. A printed state has no log position, so a replica that lags
+//! looks like one that is wrong. The states are therefore polled until one of these holds:
+//!
+//! | the states | result |
+//! |---|---|
+//! | All replicas have printed the same state. | `Agree` |
+//! | They differ, and none has changed for the time `patience`. | `StatesDiffer`, a violation |
+//! | They still differ and change after several times as long. | `NotCompared` |
+//! | A command has failed throughout `patience`, and the other states are equal. | `NotCompared` |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -33,10 +40,12 @@ const LINE_LENGTH_MAX: usize = 200;
 
 /// A node whose state is compared, with the command that prints the state.
 #[derive(Clone)]
-struct Printer {
+struct Replica {
     node: Node,
     line: CommandLine,
+    /// The folder in which the command runs.
     folder: PathBuf,
+    /// The file that receives the command's output.
     file: PathBuf,
 }
 
@@ -47,8 +56,8 @@ type Poll = BTreeMap<Node, Result<u64, String>>;
 /// different states may stay unchanged.
 pub async fn compare(run: &RunState, patience: Duration) -> Digests {
     let mut count = 0;
-    for printers in find_replicas(run) {
-        match await_equal_states(&printers, ask_all, patience).await {
+    for replicas in find_replicas(run) {
+        match await_equal_states(&replicas, poll_all, patience).await {
             Digests::Agree(nodes) => count += nodes,
             other => return other,
         }
@@ -58,16 +67,18 @@ pub async fn compare(run: &RunState, patience: Duration) -> Digests {
 
 /// Checks that the command succeeds for each replica. As in a run, it may fail until `patience` is over.
 pub async fn try_commands(run: &RunState, patience: Duration) -> Result<(), String> {
-    await_states(&find_replicas(run).concat(), ask_all, patience).await
+    await_success(&find_replicas(run).concat(), poll_all, patience).await
 }
 
-async fn await_states(
-    printers: &[Printer],
-    ask: impl AsyncFn(&[Printer]) -> Poll,
+/// Polls until the command succeeds for all replicas, whatever they print. `take_poll` is
+/// `poll_all`, except in tests.
+async fn await_success(
+    replicas: &[Replica],
+    take_poll: impl AsyncFn(&[Replica]) -> Poll,
     patience: Duration,
 ) -> Result<(), String> {
     let began = Instant::now();
-    while let Some(failure) = describe_failure(&ask(printers).await) {
+    while let Some(failure) = describe_failure(&take_poll(replicas).await) {
         if began.elapsed() >= patience {
             return Err(failure);
         }
@@ -82,15 +93,15 @@ pub fn has_replicas(run: &RunState) -> bool {
 }
 
 /// Returns the nodes of each service that has a `digest` and several nodes.
-fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
-    let mut by_service: BTreeMap<Option<&str>, Vec<Printer>> = BTreeMap::new();
+fn find_replicas(run: &RunState) -> Vec<Vec<Replica>> {
+    let mut by_service: BTreeMap<Option<&str>, Vec<Replica>> = BTreeMap::new();
     for plan in run.plans.iter() {
         let Some(line) = run.system.digest_command(&plan.seen_by_clients(&run.plans)) else {
             continue;
         };
         let service = run.system.stack().and_then(|it| it.service_of(plan.node));
-        let printers = by_service.entry(service.map(|it| it.name.as_str()));
-        printers.or_default().push(Printer {
+        let replicas = by_service.entry(service.map(|it| it.name.as_str()));
+        replicas.or_default().push(Replica {
             node: plan.node,
             line,
             folder: manifest_folder(&*run.system, plan),
@@ -103,34 +114,38 @@ fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
 /// Polls the states until they are equal, stay different for `patience`, or keep changing for too
 /// long.
 async fn await_equal_states(
-    printers: &[Printer],
-    ask: impl AsyncFn(&[Printer]) -> Poll,
+    replicas: &[Replica],
+    take_poll: impl AsyncFn(&[Replica]) -> Poll,
     patience: Duration,
 ) -> Digests {
     let began = Instant::now();
-    let (mut last, mut changed) = (Poll::new(), began);
-    let mut holders = BTreeMap::new();
+    let (mut previous, mut changed_at) = (Poll::new(), began);
+    let mut printed_by = BTreeMap::new();
     loop {
-        let asked = Instant::now();
-        let round = ask(printers).await;
-        if has_common_state(&mut holders, &round) {
-            return Digests::Agree(printers.len());
+        let poll_began = Instant::now();
+        let poll = take_poll(replicas).await;
+        if has_common_state(&mut printed_by, &poll) {
+            return Digests::Agree(replicas.len());
         }
 
         // Compare only the hashes, because the text of an error may differ each time.
-        let hashes = |round: &Poll| Vec::from_iter(round.values().map(|it| it.clone().ok()));
-        let is_new = hashes(&round) != hashes(&last);
-        if is_new {
-            changed = Instant::now();
+        let hashes = |poll: &Poll| Vec::from_iter(poll.values().map(|it| it.clone().ok()));
+        let has_changed = hashes(&poll) != hashes(&previous);
+        if has_changed {
+            changed_at = Instant::now();
         }
 
-        let still = asked.saturating_duration_since(changed);
-        if still >= patience {
-            return judge_still_states(printers, &round, still);
+        // Count only up to the start of this poll. A slow command may have read its state then, and
+        // says nothing about the time since.
+        let stable_for = poll_began.saturating_duration_since(changed_at);
+        if stable_for >= patience {
+            return judge_stable_states(replicas, &poll, stable_for);
         }
-        // Give up only at a poll that shows a change, and the first poll has nothing to compare
-        // with. States that have stopped changing get their `patience` instead.
-        if is_new && !last.is_empty() && began.elapsed() >= CHANGING_FACTOR * patience {
+
+        // Give up only while the states are changing. Once they have stopped, they get their full
+        // `patience` above. The first poll differs from the empty `previous`, but is no change.
+        let is_still_changing = has_changed && !previous.is_empty();
+        if is_still_changing && began.elapsed() >= CHANGING_FACTOR * patience {
             return Digests::NotCompared(format!(
                 "the states of the replicas still differed and changed {} after the final reads; \
                  `digest` must not print times, counters, or anything else that changes without clients",
@@ -138,65 +153,69 @@ async fn await_equal_states(
             ));
         }
 
-        last = round;
+        previous = poll;
         sleep(poll_interval(began.elapsed())).await;
     }
 }
 
-/// Returns whether all nodes have printed the same state, in this poll or an earlier one. Earlier
-/// polls count because background changes may fall between the responses of one poll. `holders` has
-/// the nodes that have printed each state.
-fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Poll) -> bool {
-    for (node, state) in round {
+/// Adds a poll to `printed_by`, which has the nodes that have ever printed each state. Returns
+/// whether all nodes have printed the same one, even if in different polls.
+///
+/// A system may change its state in the background, on all replicas alike. One poll can then find
+/// n1 before such a change and n2 after it, although they agree.
+fn has_common_state(printed_by: &mut BTreeMap<u64, BTreeSet<Node>>, poll: &Poll) -> bool {
+    for (node, state) in poll {
         if let Ok(hash) = state {
-            holders.entry(*hash).or_default().insert(*node);
+            printed_by.entry(*hash).or_default().insert(*node);
         }
     }
-    holders.values().any(|nodes| nodes.len() == round.len())
+    printed_by.values().any(|nodes| nodes.len() == poll.len())
 }
 
-async fn ask_all(printers: &[Printer]) -> Poll {
+async fn poll_all(replicas: &[Replica]) -> Poll {
     let mut tasks = JoinSet::new();
-    for printer in printers.iter().cloned() {
-        let asking = async move { (printer.node, printer.print_state().await) };
+    for replica in replicas.iter().cloned() {
+        let asking = async move { (replica.node, replica.print_state().await) };
         tasks.spawn(Box::pin(asking) as BoxFuture<'static, _>);
     }
     tasks.join_all().await.into_iter().collect()
 }
 
-impl Printer {
+impl Replica {
+    /// Runs the command, and returns the hash of its output.
     async fn print_state(&self) -> Result<u64, String> {
         command::print_into(&self.line, &self.folder, &self.file).await?;
         hash_file(&self.file).map_err(|error| format!("printed what cannot be read: {error}"))
     }
 }
 
-/// Blames a node with the rarest state, if two nodes have printed different ones.
-fn judge_still_states(printers: &[Printer], round: &Poll, still: Duration) -> Digests {
-    let state_of = |printer: &Printer| round[&printer.node].as_ref().ok();
-    let count_alike = |one: &&Printer| {
-        let alike = printers.iter().filter(|it| state_of(it) == state_of(one));
+/// Decides on states that have stopped changing. If they differ, blames a node with the rarest
+/// state (`odd`), and compares it with a node that has the most common one (`usual`).
+fn judge_stable_states(replicas: &[Replica], poll: &Poll, stable_for: Duration) -> Digests {
+    let state_of = |replica: &Replica| poll[&replica.node].as_ref().ok();
+    let count_alike = |one: &&Replica| {
+        let alike = replicas.iter().filter(|it| state_of(it) == state_of(one));
         alike.count()
     };
-    let answered = || printers.iter().filter(|it| state_of(it).is_some());
+    let answered = || replicas.iter().filter(|it| state_of(it).is_some());
 
     // `max_by_key` returns the last maximum, so `rev` makes the first node win a tie.
     let usual = answered().rev().max_by_key(count_alike);
     let odd = answered().filter(|it| state_of(it) != usual.and_then(state_of));
     if let (Some(usual), Some(odd)) = (usual, odd.min_by_key(count_alike)) {
-        return match find_difference(odd, usual, still) {
+        return match find_difference(odd, usual, stable_for) {
             Ok(difference) => Digests::StatesDiffer(difference),
             Err(error) => Digests::NotCompared(format!("the states cannot be read: {error}")),
         };
     }
 
     // The printed states are equal, so some command must have failed.
-    Digests::NotCompared(describe_failure(round).unwrap_or_default())
+    Digests::NotCompared(describe_failure(poll).unwrap_or_default())
 }
 
 /// Describes the first command that has failed.
-fn describe_failure(round: &Poll) -> Option<String> {
-    let mut failures = round.iter().filter_map(|(node, state)| {
+fn describe_failure(poll: &Poll) -> Option<String> {
+    let mut failures = poll.iter().filter_map(|(node, state)| {
         let how = state.as_ref().err()?;
         Some(format!("`digest` of {} {how}", node_name(*node)))
     });
@@ -204,7 +223,11 @@ fn describe_failure(round: &Poll) -> Option<String> {
 }
 
 /// Finds the first line in which the states of two nodes differ.
-fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Result<StateDifference> {
+fn find_difference(
+    odd: &Replica,
+    usual: &Replica,
+    stable_for: Duration,
+) -> io::Result<StateDifference> {
     let (mut odd_lines, mut usual_lines) = (lines_of(&odd.file)?, lines_of(&usual.file)?);
     let mut number = 0;
     let lines = loop {
@@ -224,7 +247,7 @@ fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Resul
         files: [odd.file.clone(), usual.file.clone()],
         line: number,
         texts: lines.map(|line| line.map(shorten)),
-        still_ms: still.as_millis() as u64,
+        still_ms: stable_for.as_millis() as u64,
     })
 }
 
@@ -250,7 +273,7 @@ mod tests {
     /// returns the whole seconds that the comparison took.
     async fn compare_states(state: fn(Node, Duration) -> Result<String, String>) -> (Digests, u64) {
         let folder = tempfile::tempdir().unwrap();
-        let printers = [1, 2, 3].map(|node| Printer {
+        let replicas = [1, 2, 3].map(|node| Replica {
             node,
             line: CommandLine {
                 program: PathBuf::new(),
@@ -262,12 +285,12 @@ mod tests {
         });
 
         let began = Instant::now();
-        let print = |printer: &Printer| {
-            std::fs::write(&printer.file, state(printer.node, began.elapsed())?).unwrap();
-            Ok(hash_file(&printer.file).unwrap())
+        let print = |replica: &Replica| {
+            std::fs::write(&replica.file, state(replica.node, began.elapsed())?).unwrap();
+            Ok(hash_file(&replica.file).unwrap())
         };
-        let ask = async |all: &[Printer]| all.iter().map(|it| (it.node, print(it))).collect();
-        let digests = await_equal_states(&printers, ask, Duration::from_secs(30)).await;
+        let take_poll = async |all: &[Replica]| all.iter().map(|it| (it.node, print(it))).collect();
+        let digests = await_equal_states(&replicas, take_poll, Duration::from_secs(30)).await;
         (digests, began.elapsed().as_secs())
     }
 
@@ -312,14 +335,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_command_may_fail_only_until_the_patience_is_over() {
         let began = Instant::now();
-        let ask = async |_: &[Printer]| match began.elapsed().as_secs() {
+        let take_poll = async |_: &[Replica]| match began.elapsed().as_secs() {
             0..40 => Poll::from([(1, Ok(7)), (2, Err("exited with 3".to_owned()))]),
             _ => Poll::from([(1, Ok(7)), (2, Ok(8))]),
         };
         let patience = Duration::from_secs(30);
 
-        let failure = await_states(&[], &ask, patience).await.unwrap_err();
+        let failure = await_success(&[], &take_poll, patience).await.unwrap_err();
         assert_eq!(failure, "`digest` of n2 exited with 3");
-        assert_eq!(await_states(&[], &ask, patience).await, Ok(()));
+        assert_eq!(await_success(&[], &take_poll, patience).await, Ok(()));
     }
 }

@@ -1,11 +1,16 @@
 //! Applies [the recovery rule](tribunal_record::recovery) during a run, and waits until it is met.
 //!
 //! The rule says that while no fault is in place, each kind of operation must work within the
-//! recovery limit, at each node that served it before. A *debt* is a kind of operation that a node
-//! has yet to serve again. A debt that outlasts the limit is a *lapse*.
+//! recovery limit, at each node that served it before. A *debt* is one such demand, such as "n2
+//! must serve writes". Its *age* is the time for which those requests have been failing. A debt
+//! that gets as old as the limit is a *lapse*, which is a violation.
 //!
-//! The rule itself only keeps the accounts. This file evaluates it at intervals, slows the clients
-//! down for a system that struggles, and sends probes to the nodes that no client is asking.
+//! The rule itself only records requests and responses. This file has the two parts that act:
+//!
+//! - `spawn_watch` evaluates the rule at intervals, and slows the clients down for a system that
+//!   struggles.
+//! - `await_service` waits until the system works again. It sends *probes*, which are cheap
+//!   requests of its own, to the nodes that no client is asking.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +36,7 @@ const FIRST_PROBE_WITHIN: Duration = Duration::from_millis(300);
 
 /// The time limit for a probe before the first fault. A healthy node needs no longer, and the
 /// clients' requests will reveal a node that is only slow.
-const GREETING_WITHIN: Duration = Duration::from_secs(1);
+const BASELINE_PROBE_WITHIN: Duration = Duration::from_secs(1);
 
 /// The time for which clients continue after the limit, so that the rule sees them fail beyond it.
 const REQUEST_GRACE: Duration = Duration::from_millis(500);
@@ -62,26 +67,27 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
 /// below its rate limit. A `Relief` makes every client pause for `rest` before each operation, and
 /// stops the clients of the `spared` nodes altogether.
 fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
+    // Most systems recover within this time, which is a fraction of the limit.
     let usual = deadlines.usual_recovery();
-    let mut late = run.recovery().debts(run.now());
+    let mut late_debts = run.recovery().debts(run.now());
     // A full queue or a rate limit would hit reads or writes in general, so ignore the debts for
     // one named operation such as `cas`. The failures must also be too many to be bad luck.
-    late.retain(|it| !it.kind.is_named() && it.age() >= usual && it.is_beyond_chance());
-    let Some(age) = late.iter().map(|it| it.age()).max() else {
+    late_debts.retain(|it| !it.kind.is_named() && it.age() >= usual && it.is_beyond_chance());
+    let Some(age) = late_debts.iter().map(|it| it.age()).max() else {
         return Relief::default();
     };
 
-    // Hold back the clients of the healthy nodes, because they can starve the late node. Do so only
+    // Stop the clients of the healthy nodes, because they can starve the late node. Do so only
     // for a while (from 10 s to 20 s by default), because that node may also need their writes to
     // catch up.
-    let mut held_back = Vec::new();
+    let mut spared = Vec::new();
     if (2 * usual..4 * usual).contains(&age) {
-        held_back.extend(run.client_plans().iter().map(|it| it.node));
-        held_back.retain(|node| late.iter().all(|it| !it.is_of(*node)));
+        spared.extend(run.client_plans().iter().map(|it| it.node));
+        spared.retain(|node| late_debts.iter().all(|it| !it.is_of(*node)));
     }
     Relief {
         rest: deadlines.client_rest(),
-        spared: held_back,
+        spared,
     }
 }
 
@@ -90,14 +96,16 @@ pub fn request_limit(run: &RunState) -> Duration {
     run.recovery().limit() + REQUEST_GRACE
 }
 
-/// Waits until the system has paid all its debts with new requests, or the rule has found a lapse.
+/// Waits until new requests have met the rule's demands, or the rule has found a lapse. A request
+/// that was sent before this call does not count.
 pub async fn await_service(run: &Arc<RunState>) {
+    // If the user's tests are the only clients, there is no driver to send a probe.
     if run.entry.has_only_tests() {
         return;
     }
     let start = run.recovery().begin_wait(run.now());
     if !run.recovery().has_had_fault() {
-        greet_nodes(run).await;
+        probe_for_baseline(run).await;
     }
 
     let mut probes = JoinSet::new();
@@ -120,15 +128,16 @@ fn is_decided(run: &RunState, start: WaitStart) -> bool {
 
 /// Probes the nodes that no client has asked yet, so that the rule learns how they respond before
 /// any fault.
-async fn greet_nodes(run: &RunState) {
+async fn probe_for_baseline(run: &RunState) {
     for (index, plan) in run.client_plans().iter().enumerate() {
         if !run.recovery().has_answered_probe(plan.node) {
-            let _ = timeout(GREETING_WITHIN, probe(run, index)).await;
+            let _ = timeout(BASELINE_PROBE_WITHIN, probe(run, index)).await;
         }
     }
 }
 
-/// Probes one node whenever the rule is waiting for it. Never returns.
+/// Probes one node whenever the rule is waiting for it. Never returns. `index` is the node's
+/// position in `plans`, where the `client_plans` come first.
 async fn probe_while_awaited(run: Arc<RunState>, index: usize, start: WaitStart) {
     let began = Instant::now();
     let mut limit = FIRST_PROBE_WITHIN.max(3 * run.meter().usual_latency());

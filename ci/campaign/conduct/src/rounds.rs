@@ -133,9 +133,12 @@ pub struct RoundLoop<'a> {
     /// set.
     pub ends_at_violation: bool,
     reader: KeyReader<'a>,
-    /// A description of the last round with faults.
+    /// A description of the last round with faults, such as "the scenario crash". A breakdown is
+    /// reported as coming after it.
     cause: Option<String>,
-    /// The time of the history at which the current step of `inspect` began.
+    /// The time of the history at which the current wait or check of `inspect` began. A breakdown
+    /// is dated from it. `end_step` and `end_step_with` refer to these steps, not to those of a
+    /// script.
     step_began: Duration,
     /// Keeps the clients paused during a check. It stays set after a failed round, because their
     /// writes would cover the evidence.
@@ -145,8 +148,10 @@ pub struct RoundLoop<'a> {
 /// The reason why no round may follow.
 enum LoopEnd {
     Breakdown(Symptom),
+    /// The check after a round has found a violation.
     Violation,
-    /// The run has failed, and the stage or the recovery rule has the evidence.
+    /// The run has failed in a way that is recorded elsewhere: the stage has seen a failure such as
+    /// a crashed node, or the recovery rule has found a lapse.
     Decided,
     Error(anyhow::Error),
 }
@@ -288,7 +293,9 @@ impl<'a> RoundLoop<'a> {
 
         // The load closes with the round that fills its remaining time, or with `minority-down`.
         // The final reads and the check of the whole history come next, and cover everything.
-        if is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections) {
+        let closes_load =
+            is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections);
+        if closes_load {
             return Ok(());
         }
 
@@ -296,7 +303,7 @@ impl<'a> RoundLoop<'a> {
         // that are still open overlap the reads, which is harmless.
         let (pause, _) = self.run.gate.close(Duration::ZERO).await;
         self.pause = Some(pause);
-        // The meter measures outages. Tell it at both ends of the pause, so that this is none.
+        // The meter would take the pause for an outage, so tell it at both ends.
         self.run.meter().note_pause();
         let read = self.read_back().await?;
         // After the rest of the load, the check of the history is left to the end of the run.
@@ -308,10 +315,11 @@ impl<'a> RoundLoop<'a> {
             self.end_step_with(self.await_eventual_reads().await?)?;
         }
 
-        // The report blames only the rounds since a wrong key was last read back right. Once there
-        // is a violation, a read-back may itself be wrong. That is harmless only for registers:
-        // their counterexample has the first wrong read of its key, so all earlier reads were
-        // right.
+        // The report uses `read_backs` to narrow down the cause of a violation: if a key was read
+        // back right after some round, only later rounds can be to blame. But once there is a
+        // violation, a read-back may be wrong, and must not clear a round. Registers are the
+        // exception. Their counterexample has the first wrong read of its key, so the report knows
+        // that all earlier reads were right.
         if self.course.violation_seen.is_none() || self.run.entry.is_register() {
             self.course.read_backs.push(read);
         }
@@ -359,18 +367,19 @@ impl<'a> RoundLoop<'a> {
         self.end_step()
     }
 
-    /// Checks the round, and repeats the reads of keys that may only be behind.
+    /// Checks the round. If keys lack writes but may only be behind, reads them again, until a read
+    /// that comes after the time to settle still lacks the writes.
     async fn await_finding(&mut self) -> Result<RoundFinding, LoopEnd> {
         let limit = self.plan.load.settle;
-        let (began, mut last_read) = (Instant::now(), Duration::ZERO);
+        let (began, mut last_read_after) = (Instant::now(), Duration::ZERO);
         loop {
             let keys = match self.live_check.check_round().await {
-                RoundFinding::Behind(keys) if last_read < limit => keys,
+                RoundFinding::Behind(keys) if last_read_after < limit => keys,
                 RoundFinding::Behind(_) => return Err(LoopEnd::Breakdown(Symptom::MissingWrites)),
                 finding => return Ok(finding),
             };
-            sleep(poll_interval(last_read)).await;
-            last_read = began.elapsed();
+            sleep(poll_interval(last_read_after)).await;
+            last_read_after = began.elapsed();
             self.reader.read_keys(&keys).await?;
         }
     }

@@ -6,6 +6,10 @@
 //!   (`tribunal_scripts::player`) interpret the steps, and the player calls back to inject faults
 //!   and to wait.
 //!
+//! For each round, the loop calls the methods of `RoundStage` at the end of this file. `play` waits
+//! for the round's start, sets it up (`begin_round`), takes its steps, and records them. The other
+//! methods then check that the system has recovered. `finish` hands the results to the run.
+//!
 //! | module of the supply | holds |
 //! |---|---|
 //! | `supply` | the order in which the four sources of scripts take their turns |
@@ -101,8 +105,9 @@ pub struct LiveStage<'a> {
     summary: Option<SummaryLine>,
     /// The outcome of the check that the other nodes serve while a minority is down.
     survivors: Option<MinorityLoss>,
+    /// The waits for a failover that have run out of time.
     missed_failovers: Vec<MissedFailover>,
-    /// The failure to record if a lagging replica has not gained on the others.
+    /// Set if a lagging replica has not gained on the others. The run then fails with this.
     straggler: Option<Breakdown>,
     /// The number of the next write that only serves to make the system large.
     next_ballast: u64,
@@ -113,21 +118,27 @@ pub struct LiveStage<'a> {
     /// The faults of the current round, by id.
     round_faults: BTreeMap<u64, HeldFault>,
     seen: RoundSightings,
+    /// The nodes that have claimed to lead.
     leaders: Mutex<LeaderClaims>,
     /// The services and the workload, as far as scenarios need to know them.
     layout: Layout,
     budget: TimeBudget,
+    /// The time limits for failovers, which adapt to the failovers seen so far.
     failovers: FailoverLimits,
-    /// The time of the next fault within one execution of the user's tests, from 0 to 1.
+    /// If the user's tests are the only clients: the delay before a fault, as a fraction of the
+    /// time that the tests take. It changes each time, so that faults hit different parts of the
+    /// tests.
     suite_offset: f64,
 }
 
-/// The results of the waits of the current round.
+/// The events that were seen in the current round.
 #[derive(Default)]
 struct RoundSightings {
+    /// True if a step `await write-traffic` has succeeded.
     has_write_traffic: bool,
     /// True if the round has run a command or a `start` step.
     has_intervention: bool,
+    /// The result of the last step `await failover`.
     takeover: Option<Takeover>,
 }
 
@@ -166,8 +177,9 @@ impl<'a> LiveStage<'a> {
         if course.is_abandoned {
             self.load.nemesis.keep_nodes_down();
         }
-        // Record a round that was cut short. `false`: it does not count as having missed a step.
-        self.record_round(false);
+        // Record a round that was cut short. It does not count as having missed a step.
+        let is_missed = false;
+        self.record_round(is_missed);
         self.print_summary();
         course.unmet = self.operator.unmet;
         // Stop after an unmet expectation, because the rest of its script may have been meant to
@@ -218,7 +230,8 @@ impl<'a> LiveStage<'a> {
     /// Waits until the round may begin. Returns false if the round will meet no request.
     async fn await_start(&mut self, round: &Round) -> bool {
         match round.timing {
-            // With the last two, each fault waits for its own time in the schedule.
+            // With `AsWritten` and `RestOfLoad`, the round begins at once, and each fault waits for
+            // its own time in the schedule.
             Timing::Now | Timing::AsWritten | Timing::RestOfLoad => {}
             Timing::AfterCalm => {
                 // Let the clients work for a moment without faults.
@@ -249,7 +262,8 @@ impl<'a> LiveStage<'a> {
         }
 
         // `index` is the script's position in the campaign file, if it comes from there. A soak
-        // also writes such files, for its *steered* runs.
+        // also writes such files, for the runs that it *steers* towards a trigger point. Those
+        // scripts are not the user's.
         let (script, mut index) = (&round.script, round.index);
         let is_users_script = index.is_some() && !self.load.plan.series.is_steered();
         self.deadline = if is_users_script {
@@ -280,6 +294,7 @@ impl<'a> LiveStage<'a> {
     }
 
     /// Adds the current round to the summary line and the journal. Does nothing between rounds.
+    /// `is_missed` is true if a step did not do what it says, as when a wait ran out of time.
     fn record_round(&mut self, is_missed: bool) {
         let commands = self.operator.end_round();
         if let Some(summary) = &mut self.summary
@@ -303,6 +318,7 @@ impl<'a> LiveStage<'a> {
         }
     }
 
+    /// Lets the player take the steps of the round's script.
     async fn take_steps(&mut self, round: &Round) -> RoundResult {
         let (load, order) = (self.load, self.node_order(&round.label, round.turn));
         let playing = Box::pin(player::play(&round.script, &order, self));
@@ -360,24 +376,23 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn heal(&mut self, round: &Round) {
-        // The player heals the faults of other rounds. This one ends with the load, possibly before
-        // its faults do.
+        // The player usually heals a round's faults itself. But a round with `RestOfLoad` ends with
+        // the load, possibly before its faults do.
         if round.timing == Timing::RestOfLoad && self.journal.len() > 0 {
             self.healing = Some(self.load.nemesis.heal_all().await);
         }
     }
 
     fn has_failed(&self) -> bool {
-        !self.load.exits.is_empty()
-            || self.operator.unmet.is_some()
-            || self.operator.mistake.is_some()
+        let has_node_exited = !self.load.exits.is_empty();
+        let has_script_failed = self.operator.unmet.is_some() || self.operator.mistake.is_some();
+        let survivors = self.survivors.as_ref();
+        has_node_exited
+            || has_script_failed
             || self.abandonment.is_some()
             || self.straggler.is_some()
             || self.healing.as_ref().is_some_and(|it| !it.complete())
-            || self
-                .survivors
-                .as_ref()
-                .is_some_and(|it| !it.missing.is_empty())
+            || survivors.is_some_and(|it| !it.missing.is_empty())
     }
 
     async fn await_ready_nodes(&self) -> Option<Symptom> {

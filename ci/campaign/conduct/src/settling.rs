@@ -3,20 +3,26 @@
 //! the last change. Under a model weaker than linearizability, the usual reads at the end of a run
 //! are repeated too, until they have the acknowledged writes.
 //!
-//! In this example, the eventual read `unpaid` counts the orders that a worker has yet to pay:
+//! The *backlog* is the keys whose reads are not right yet, and a *look* is one repetition of those
+//! reads. The backlog *shrinks* if a key becomes right, or gives a new response. There are two
+//! waits:
+//!
+//! - `await_right` runs at the end of a run, until the backlog is empty. Its limit,
+//!   `limits.settle`, begins again whenever the backlog shrinks, because such a system may only be
+//!   slow.
+//! - `await_progress` runs between rounds, and only until the backlog shrinks.
+//!
+//! For example, the eventual read `unpaid` counts the orders that a worker has yet to pay. These
+//! are the looks of `await_right` in two runs:
 //!
 //! ```text
-//! unpaid → 2    unpaid → 1    unpaid → 0                      right: the run goes on
-//! unpaid → 2    unpaid → 1    …    `limits.settle`    unpaid → 1, final      a violation
+//! 2, 1, 0                                      right
+//! 2, 1, 1, …, 1, (the limit passes), 1 final   a violation
 //! ```
 //!
 //! The checker demands a right response only of an eventual read that the history *marks as final*.
 //! That mark is set once the limit has passed. So a run that ends during the wait blames no system
 //! that still had time.
-//!
-//! The *backlog* is the keys whose reads are not right yet, and a *look* is one repetition of those
-//! reads. The limit begins again whenever a key becomes right or gives a new response: a backlog
-//! that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,21 +40,22 @@ use super::final_reads::{read_at_answering_nodes, read_between_rounds};
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// The multiple of the limit that a backlog gets while it still shrinks. If keys are left after
-/// that time, the system may only be slow, so the verdict is unknown.
+/// The longest wait for a backlog that keeps shrinking, as a multiple of the limit. If keys are
+/// left after that time, the system may only be slow, so the verdict is unknown.
 pub(crate) const BACKLOG_FACTOR: u32 = 4;
 
-/// The time before which a shrinking backlog is not yet progress. A worker that is stuck may still
-/// finish what it had begun.
+/// The time at the start of `await_progress` in which a shrinking backlog does not count. A worker
+/// that takes no new jobs may still finish those that it had begun.
 const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 
 /// The settings of one wait for reads to become right.
 pub struct Settling<'a> {
     pub run: &'a Arc<RunState>,
+    /// The checker of the history so far, which says which reads are not right yet.
     pub live_check: &'a dyn LiveCheck,
     /// The time in which the reads must become right.
     pub limit: Duration,
-    /// The time for which a node may respond to no read at all.
+    /// The time after which a node that responds to no read is given up.
     pub silence: Duration,
     /// True if the cluster is healed and serves. Eventual reads are sent only then.
     pub is_well: bool,
@@ -60,8 +67,10 @@ pub fn poll_interval(waited: Duration) -> Duration {
 }
 
 impl Settling<'_> {
-    /// Repeats the reads at the end of a run, until they are right or the time is up. Skips the
-    /// nodes that have `missed` reads, and adds further ones to that list.
+    /// Repeats the reads at the end of a run, until they are right or the time is up.
+    ///
+    /// `missed` lists the nodes that have failed to answer reads. They are not asked again, and a
+    /// node that fails here is added. `extra` extends the wait if the host is overloaded.
     pub async fn await_right(
         &self,
         missed: &mut Vec<MissedReads>,
@@ -87,8 +96,10 @@ impl Settling<'_> {
             sleep_until(next_look).await;
             reads.retain(|read| backlog.keys.contains(&read.key));
 
-            // The last look begins only after the deadline, so that a slow check cannot use up the
-            // nodes' time. `extra` postpones it if an overloaded host has taken time from the wait.
+            // The last look must begin after the deadline, so that the nodes get all their time,
+            // however long the checker takes. If an overloaded host has taken time from the wait,
+            // `extra` postpones the last look. The deadline does not move, so each pass asks
+            // `extra` again.
             if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
                 // From here on, eventual reads are marked as final.
                 run.set_settle_time_up(true);
@@ -104,7 +115,8 @@ impl Settling<'_> {
             // still. So `extra` needs to know which it is. A node that refuses its reads, as a
             // standby does, has responded. A silent node may only lack time.
             let has_no_silent_node = missed.iter().all(|it| it.refused);
-            extra.note_look(took, !has_shrunk && has_no_silent_node);
+            let stands_still = !has_shrunk && has_no_silent_node;
+            extra.note_look(took, stands_still);
 
             if has_shrunk && !backlog.keys.is_empty() {
                 if began.elapsed() >= BACKLOG_FACTOR * self.limit {
@@ -129,31 +141,31 @@ impl Settling<'_> {
 
         let _pause = run.gate.close(run.options.timeout).await;
         let mut reads = run.workload().eventual_reads();
-        // `RunState` adds the keys that clients change during the round.
+        // Begin with the keys that clients have changed since their reads were last right.
         let mut backlog = Backlog {
             keys: std::mem::take(&mut *run.unsettled_keys()),
             responses: 0,
         };
         let began = Instant::now();
-        let mut last_look = Duration::ZERO;
+        let mut previous_look_at = Duration::ZERO;
 
         let has_progress = loop {
-            let look = began.elapsed();
+            let look_at = began.elapsed();
             reads.retain(|read| backlog.keys.contains(&read.key));
             read_between_rounds(run, &reads).await?;
 
             let has_shrunk = self.update(&mut backlog).await?;
-            // The progress happened between the two looks, so the earlier one must be past
-            // `PROGRESS_AFTER`.
-            let has_late_progress = has_shrunk && last_look >= PROGRESS_AFTER;
+            // The backlog shrank at some time since the previous look. That time is certainly past
+            // `PROGRESS_AFTER` only if the previous look was.
+            let has_late_progress = has_shrunk && previous_look_at >= PROGRESS_AFTER;
             if backlog.keys.is_empty() || has_late_progress {
                 break true;
             }
-            if look >= self.limit && !has_shrunk {
+            if look_at >= self.limit && !has_shrunk {
                 break false;
             }
-            last_look = look;
-            sleep(poll_interval(look)).await;
+            previous_look_at = look_at;
+            sleep(poll_interval(look_at)).await;
         };
 
         // Keep the keys that are still wrong for the next round.

@@ -48,19 +48,19 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
 
     // Collect the reasons why the verdict is unknown. An unexplained outage comes first, because
     // other reasons may follow from it.
-    let mut missing = Vec::from_iter(
+    let mut doubts = Vec::from_iter(
         course
             .uptime
             .as_ref()
             .and_then(outages::unexplained_failure),
     );
-    missing.extend(
+    doubts.extend(
         course
             .unreached
             .iter()
             .map(|why| FailureKind::UnreachedStep.because(why)),
     );
-    missing.extend(why_operations_had_no_effect(&plan.load, meter));
+    doubts.extend(why_operations_had_no_effect(&plan.load, meter));
 
     // Narrow down the kinds of fault that must have taken effect.
     let mut needed = plan
@@ -77,8 +77,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
     }
     if plan.faults.playlist.is_some() || course.has_failed_round {
-        // The scripts of a file say themselves which faults they need, and no round follows a
-        // failed one.
+        // With a `playlist`, the scenarios come from a file, and state their own requirements. And
+        // a failed round ends the faults, so later kinds had no chance.
         needed.clear();
     }
     // `--faults all` needs an effect from only one kind, and a series needs each kind in only one
@@ -88,14 +88,15 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         (asked_for_all && effective > 0) || plan.series.can_leave_faults_to_others(asked_for_all);
     if plan.faults.is_on_demand {
         // Under `tribunal up`, the user has asked for each fault, so each must take effect.
-        missing.extend(user_orders::faults_without_effect(course));
+        doubts.extend(user_orders::faults_without_effect(course));
     } else if may_lack_kinds {
-        needed.retain(|kind| why_no_effect(*kind, faults).is_some());
-        if !needed.is_empty() {
-            about += &format!("; without effect: {}", List(needed));
+        let mut without_effect = needed;
+        without_effect.retain(|kind| why_no_effect(*kind, faults).is_some());
+        if !without_effect.is_empty() {
+            about += &format!("; without effect: {}", List(without_effect));
         }
     } else {
-        missing.extend(
+        doubts.extend(
             needed
                 .iter()
                 .filter_map(|kind| why_no_effect(*kind, faults)),
@@ -107,12 +108,12 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         // missing.
         return Check::unknown("activity", about, FailureKind::Flood.because(flood));
     }
-    missing.extend(why_incomplete(plan, record));
+    doubts.extend(why_incomplete(plan, record));
 
-    let Some(first) = missing.first() else {
+    let Some(first) = doubts.first() else {
         return Check::valid("activity", about);
     };
-    let all_reasons = joined(missing.iter().map(|reason| &reason.text), "; ");
+    let all_reasons = joined(doubts.iter().map(|reason| &reason.text), "; ");
     Check::unknown("activity", about, first.kind.clone().because(all_reasons))
 }
 
@@ -185,9 +186,9 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     } else if let Some(why) = &course.missed_essentials {
         reasons.push(FailureKind::UnreachedStep.because(why));
     }
-    // `Shrinking` means that the system was still working off a backlog when the time was up. That
-    // consists of the jobs of a job queue, or of *eventual* reads: those of a user's model that
-    // must be right only once background work is done.
+    // `Shrinking` means that the system was still working off a backlog when the time was up. For a
+    // job queue, these are jobs. For a user's model, they are keys whose *eventual* reads are still
+    // wrong: reads that must be right only once background work is done.
     if let Settlement::Shrinking { keys, time } = course.settlement
         && plan.load.workload.has_jobs()
     {
@@ -259,12 +260,13 @@ fn why_no_final_reads(course: &Course, nodes: u8) -> Option<Failure> {
 
     let unanswered = course.unanswered.as_ref()?;
     let has_any_served = does_any_serve(unanswered, nodes.into());
-    // A slow failure at a node that has served before may be a timeout, and is no real refusal.
-    let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
-    // Excuse a node that refuses, as a standby does, if another node has served the reads.
-    let silent = unanswered
-        .iter()
-        .filter(|node| !(refuses(node) && has_any_served));
+    // A node may refuse all reads, as a standby does. That is fine if another node has served them.
+    // But if a node that has served before fails slowly, the failure may be a timeout, not a
+    // refusal.
+    let may_have_timed_out = |node: &MissedReads| node.slow && node.served;
+    let is_excused =
+        |node: &MissedReads| node.refused && !may_have_timed_out(node) && has_any_served;
+    let silent = unanswered.iter().filter(|node| !is_excused(node));
     let silent = silent.map(|node| {
         let name = node_name(node.node);
         let (reads, first) = (node.reads, &node.first);

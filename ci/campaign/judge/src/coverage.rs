@@ -14,7 +14,8 @@ use tribunal_report::stack::EdgeReport;
 use tribunal_terminal::output::joined;
 
 /// Lists the gaps. Returns none if the user chose the targets or the schedule, because other nodes
-/// are then left out on purpose.
+/// are then left out on purpose. `finished_jobs` are the containers that have done their work and
+/// exited, although nothing declared them as jobs.
 pub fn find_gaps(
     plan: &Plan,
     faults: &[FaultReport],
@@ -61,7 +62,8 @@ fn gaps_in_stack(
         let nodes = stack.lasting_nodes(name).ok()?;
         Some(stack.service_of(nodes[0])?.name.clone())
     };
-    // A target is a node or an edge between nodes. Translate both to services.
+    // A target is a node such as `app-1`, or an edge between nodes such as `app-1->db`. Translate
+    // these to `app` and `app->db`.
     let place_of = |target: &&String| match target.parse::<ServiceEdge>() {
         Ok(edge) => {
             Some(ServiceEdge::new(service_of(&edge.caller)?, service_of(&edge.callee)?).to_string())
@@ -70,8 +72,9 @@ fn gaps_in_stack(
     };
     let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
 
-    // A service that has done its work and exited cannot be hit. The `lasting_…` methods leave out
-    // those that are declared to run once. `finished_jobs` has the containers that turned out to.
+    // A service that runs once and exits, such as a migration, cannot be hit, and is no gap. The
+    // `lasting_…` methods leave out the services that are declared as such. The others are known
+    // only from `finished_jobs`.
     let can_be_hit = |name: &str| {
         let nodes = stack.lasting_nodes(name);
         nodes.is_ok_and(|nodes| nodes.iter().any(|node| !finished_jobs.contains(node)))
@@ -81,18 +84,16 @@ fn gaps_in_stack(
     let lasting_edges = edges.iter().filter(|it| can_be_hit(&it.from));
     let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
     let kinds = || plan.faults.kinds.0.iter().copied();
+
     // Report services only if the run has a fault on nodes, and edges only if it has one on
-    // connections.
-    let places: [(Option<FaultKind>, Vec<String>); 2] = [
-        (
-            kinds().find(|it| FaultKind::ON_NODES.contains(it)),
-            services.collect(),
-        ),
-        (kinds().find(|it| it.is_on_clients()), edges.collect()),
-    ];
+    // connections. A gap needs a kind of fault, so it gets the first such kind.
+    let kind_on_nodes = kinds().find(|it| FaultKind::ON_NODES.contains(it));
+    let kind_on_edges = kinds().find(|it| it.is_on_clients());
+    let services: Vec<String> = services.collect();
+    let edges: Vec<String> = edges.collect();
 
     let mut gaps = Vec::new();
-    for (kind, mut missed) in places {
+    for (kind, mut missed) in [(kind_on_nodes, services), (kind_on_edges, edges)] {
         missed.retain(|place| !hit.contains(place));
         if let Some(fault) = kind.filter(|_| !missed.is_empty()) {
             gaps.push(CoverageGap {
@@ -105,6 +106,7 @@ fn gaps_in_stack(
     gaps
 }
 
+/// Returns the gap of one kind of fault in a plain cluster of this many nodes, if it has one.
 fn gap_of(kind: FaultKind, nodes: u8, faults: &[FaultReport]) -> Option<CoverageGap> {
     let effective = faults.iter().filter(|it| it.fault == kind && it.effective);
     let effective: Vec<&FaultReport> = effective.collect();
@@ -146,6 +148,7 @@ fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
         Some(shape) if !shape.has_sides() => Vec::new(),
         // In an even split, neither side has a majority.
         Some(_) if 2 * named.len() == all.len() => all.iter().cloned().collect(),
+        // The targets are the majority, so the other side is cut off.
         Some(_) if 2 * named.len() > all.len() => {
             let others = all.iter().filter(|node| !named.contains(node));
             others.cloned().collect()

@@ -1,18 +1,24 @@
 //! Checks failure detectors, by comparing the nodes' suspicions with the faults.
 //!
-//! A node that is killed, paused or cut off must be suspected by all others, and in the end no node
-//! may be suspected. The system promises how soon ([`tribunal_runtime::adapter::System::detects`])
-//! on an idle host, so it gets more time here. The check covers only nodes that responded all the
-//! time, and only faults that no other fault overlaps. Temporary false suspicions are counted, but
-//! allowed: such detectors only have to be right in the end.
+//! During the run, clients keep asking each node which nodes it suspects. Two properties are
+//! checked on these responses:
+//!
+//! - *Strong Completeness*: a node that is killed, paused or cut off must be suspected by all
+//!   others. The system promises how soon ([`tribunal_runtime::adapter::System::detects`]). That
+//!   promise is for an idle host, so `detection_limit` adds some slack. Only a node that responded
+//!   all the time can be blamed, and only if no overlapping fault excuses it.
+//! - *Eventual Strong Accuracy*: some time after the heal, no node may be suspected. Earlier false
+//!   suspicions are counted for the report's figures, but allowed.
+//!
+//! Times are in nanoseconds since the history began.
 //!
 //! Suppose that nodes have 800 ms to notice a failure, and n3 is paused from 1 s to 3 s:
 //!
-//! | answer of n1 | verdict |
+//! | response of n1 | verdict |
 //! |---|---|
 //! | at 1.5 s, it suspects no node | allowed: it has until 1.8 s |
 //! | at 2 s, it suspects no node | invalid: Strong Completeness |
-//! | long after the heal, it has suspected n3 in every answer | invalid: Eventual Strong Accuracy |
+//! | long after the heal, it has suspected n3 in every response | invalid: Eventual Strong Accuracy |
 
 mod figures;
 mod replies;
@@ -46,7 +52,10 @@ const ANSWER_GAP_MAX: Duration = Duration::from_millis(500);
 pub struct DetectionRun<'a> {
     pub nodes: u8,
     pub faults: &'a [FaultReport],
+    /// The system's promise of how soon a failure is suspected. Without one, neither property is
+    /// checked.
     pub detects: Option<DetectionBound>,
+    /// The time at which all faults were healed, if they were.
     pub healed: Option<u64>,
 }
 
@@ -80,13 +89,12 @@ struct SavedFigures {
 /// Checks the history of a run again, with the faults from its verdict.
 pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
     let saved: SavedVerdict = serde_json::from_str(verdict).context("read the run's verdict")?;
-    let mine = saved.checks.iter().find(|check| check.checker == NAME);
-    let figures = mine.map(|check| &check.figures);
+    let saved_check = saved.checks.iter().find(|check| check.checker == NAME);
+    let figures = saved_check.map(|check| &check.figures);
     let figures = figures.filter(|figures| figures.is_object());
     let figures = figures.context("find the figures of `detection` in the run's verdict")?;
     let figures = SavedFigures::deserialize(figures).context("read the run's verdict")?;
 
-    // `pairwise` promises that a node's opinion of another node does not depend on third nodes.
     let facts = DetectionRun {
         nodes: saved.nodes,
         faults: &saved.faults,
@@ -99,6 +107,7 @@ pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
     Ok(judge(&facts, &replies(&history.events)))
 }
 
+/// The row of the figures for false suspicions that began outside any fault.
 const NO_FAULT: &str = "no fault";
 
 struct Violation {
@@ -122,22 +131,22 @@ struct NodePair {
     other: u8,
 }
 
-fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
+fn judge(facts: &DetectionRun<'_>, replies_by_node: &Replies) -> Check {
     // The figures need every fault, so the first violation does not end the loop.
     let mut stats = StatsByFault::new();
     let mut violation = None;
     for fault in facts.faults.iter().filter(|fault| fault.effective) {
         let of_kind = stats.entry(fault.fault.name()).or_default();
-        violation = violation.or(facts.check_completeness(fault, answers, of_kind));
+        violation = violation.or(facts.check_completeness(fault, replies_by_node, of_kind));
     }
-    facts.add_false_suspicions(answers, &mut stats);
-    let violation = violation.or_else(|| facts.check_accuracy(answers));
+    facts.add_false_suspicions(replies_by_node, &mut stats);
+    let violation = violation.or_else(|| facts.check_accuracy(replies_by_node));
 
-    let about = facts.about(&stats, answers);
+    let about = facts.about(&stats, replies_by_node);
     let mut check = if let Some(Violation { witness, shown }) = violation {
         let waited = Waited::Through(Phase::Load..=Phase::FinalReads);
         Check::invalid(NAME, about, witness, shown, waited)
-    } else if let Some(why) = facts.why_unknown(&stats, answers) {
+    } else if let Some(why) = facts.why_unknown(&stats, replies_by_node) {
         Check::unknown(NAME, about, FailureKind::NothingToCheck.because(why))
     } else {
         Check::valid(NAME, about)
@@ -147,6 +156,7 @@ fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
 }
 
 impl DetectionRun<'_> {
+    /// Returns the time that nodes have to notice a failure.
     fn limit_ns(&self) -> u64 {
         self.detects
             .map_or(0, |detects| nanos(detection_limit(detects.within)))
@@ -162,8 +172,9 @@ impl DetectionRun<'_> {
         let all = || 1..=self.nodes;
         let hit = targets(fault);
         let pairs = all().flat_map(|node| all().map(move |other| NodePair { node, other }));
-        // A silent node must be suspected by the others. Across a partition, both sides suspect
-        // each other.
+        // A node that is killed or paused must be suspected by the others. A partition has a
+        // `shape`. If that has two sides, each must suspect the other. Other shapes, such as a
+        // ring, and all other faults require nothing.
         let should_suspect = |NodePair { node, other }: &NodePair| match fault.shape {
             None if fault.fault.silent_state().is_some() => {
                 !hit.contains(node) && hit.contains(other)
@@ -178,7 +189,7 @@ impl DetectionRun<'_> {
     fn check_completeness(
         &self,
         fault: &FaultReport,
-        answers: &Replies,
+        replies_by_node: &Replies,
         stats: &mut DetectionStats,
     ) -> Option<Violation> {
         let began = fault.times.began_ns;
@@ -189,7 +200,9 @@ impl DetectionRun<'_> {
         let mut delays = Vec::new();
         let mut violation = None;
         for pair in self.suspect_pairs(fault) {
-            let replies = answers.get(&pair.node).map_or(&[][..], Vec::as_slice);
+            let replies = replies_by_node
+                .get(&pair.node)
+                .map_or(&[][..], Vec::as_slice);
             let suspects = |reply: &&NodeReply| reply.suspects.contains(&pair.other);
             let during = replies
                 .iter()
@@ -203,7 +216,7 @@ impl DetectionRun<'_> {
                 delays.push(first.map(|reply| reply.done_ns - began));
             }
             // A fault that is healed before the deadline need not be noticed.
-            if deadline > heals || !self.is_judged(fault, pair, heals) {
+            if deadline > heals || !self.promise_applies(fault, pair, heals) {
                 continue;
             }
 
@@ -213,13 +226,14 @@ impl DetectionRun<'_> {
                     reply.sent_ns >= deadline && was_awake(replies, began, reply.done_ns)
                 })
                 .peekable();
+            // The node gave no such response before the heal, so this pair proves nothing.
             if due.peek().is_none() {
                 stats.unasked += 1;
                 continue;
             }
             stats.judged += 1;
             if let Some(reply) = due.find(|reply| !suspects(reply)) {
-                violation.get_or_insert_with(|| self.missed(fault, pair, reply));
+                violation.get_or_insert_with(|| self.missed_failure(fault, pair, reply));
             }
         }
 
@@ -227,13 +241,15 @@ impl DetectionRun<'_> {
         violation
     }
 
-    /// Returns whether the system's promise applies, because no other fault around this time can be
-    /// an excuse.
-    fn is_judged(&self, fault: &FaultReport, pair: NodePair, until: u64) -> bool {
+    /// Returns whether the system's promise applies to this pair, from the beginning of `fault` to
+    /// `until`. Another fault in that time is an excuse. A `pairwise` promise says that a node's
+    /// opinion of another does not depend on third nodes, so only a fault on the pair itself
+    /// counts.
+    fn promise_applies(&self, fault: &FaultReport, pair: NodePair, until: u64) -> bool {
         let Some(detects) = self.detects else {
             return false;
         };
-        let matters = |it: &&FaultReport| {
+        let is_excuse = |it: &&FaultReport| {
             let felt = self.impact(it);
             it.id != fault.id
                 && it.outcome != Outcome::Skipped
@@ -241,10 +257,10 @@ impl DetectionRun<'_> {
                 && *felt.end() >= fault.times.began_ns
                 && (!detects.pairwise || affects_pair(it, pair))
         };
-        !self.faults.iter().any(|it| matters(&it))
+        !self.faults.iter().any(|it| is_excuse(&it))
     }
 
-    fn missed(&self, fault: &FaultReport, pair: NodePair, reply: &NodeReply) -> Violation {
+    fn missed_failure(&self, fault: &FaultReport, pair: NodePair, reply: &NodeReply) -> Violation {
         let (node, other) = (node_name(pair.node), node_name(pair.other));
         let after = reply.sent_ns - fault.times.effective_ns.unwrap_or(fault.times.began_ns);
         let allowed = HumanTime::nanos(self.limit_ns());
@@ -268,14 +284,16 @@ impl DetectionRun<'_> {
 
     /// Adds the lengths of false suspicions to the figures, each under the fault during which it
     /// began.
-    fn add_false_suspicions(&self, answers: &Replies, stats: &mut StatsByFault) {
+    fn add_false_suspicions(&self, replies_by_node: &Replies, stats: &mut StatsByFault) {
         // Ignore the start, where nodes need as long to hear of each other as they need to notice a
         // failure.
-        let first = answers.values().filter_map(|replies| replies.first());
+        let first = replies_by_node
+            .values()
+            .filter_map(|replies| replies.first());
         let began = first.map(|reply| reply.done_ns).min().unwrap_or_default();
         let warmed_up = began + self.limit_ns();
 
-        for (&node, replies) in answers {
+        for (&node, replies) in replies_by_node {
             for other in (1..=self.nodes).filter(|other| *other != node) {
                 let is_false = |reply: &NodeReply| {
                     reply.suspects.contains(&other)
@@ -304,13 +322,14 @@ impl DetectionRun<'_> {
         latest.map_or(NO_FAULT, |fault| fault.fault.name())
     }
 
-    /// Finds a node that is suspected in every response from half of the time to settle until after
-    /// its end. Demanding that whole span keeps a brief false suspicion from being blamed.
-    fn check_accuracy(&self, answers: &Replies) -> Option<Violation> {
+    /// Finds a false suspicion that lasts after the heal. If nodes have 4 s to settle, one node
+    /// must suspect another in every response from 2 s on, and one of those must come after 4 s. A
+    /// brief false suspicion does not cover that whole span, so it is not blamed.
+    fn check_accuracy(&self, replies_by_node: &Replies) -> Option<Violation> {
         let (healed, detects) = (self.healed?, self.detects?);
         let settle = nanos(settle_time(detects.within));
 
-        for (node, replies) in answers {
+        for (node, replies) in replies_by_node {
             let is_late = |reply: &&NodeReply| reply.sent_ns >= healed + settle / 2;
             let late: Vec<&NodeReply> = replies.iter().filter(is_late).collect();
             // Blame a node only if it was asked after the whole time to settle.
@@ -327,19 +346,19 @@ impl DetectionRun<'_> {
         None
     }
 
-    fn about(&self, stats: &StatsByFault, answers: &Replies) -> String {
-        let count: usize = answers.values().map(Vec::len).sum();
+    fn about(&self, stats: &StatsByFault, replies_by_node: &Replies) -> String {
+        let count: usize = replies_by_node.values().map(Vec::len).sum();
         let judged: u64 = stats.values().map(|stats| stats.judged).sum();
         let wrong: usize = stats.values().map(|stats| stats.mistakes.len()).sum();
         format!(
             "{count} responses from {} nodes; {judged} failures had to be suspected in time; {wrong} false suspicions",
-            answers.len()
+            replies_by_node.len()
         )
     }
 
     /// Returns the reason why the responses are not enough for a verdict.
-    fn why_unknown(&self, stats: &StatsByFault, answers: &Replies) -> Option<String> {
-        if let Some(node) = (1..=self.nodes).find(|node| !answers.contains_key(node)) {
+    fn why_unknown(&self, stats: &StatsByFault, replies_by_node: &Replies) -> Option<String> {
+        if let Some(node) = (1..=self.nodes).find(|node| !replies_by_node.contains_key(node)) {
             return Some(format!("{} gave no response", node_name(node)));
         }
 

@@ -3,6 +3,14 @@
 //!
 //! If `app-1` talked to `db` during the load, and has sent it nothing since the heal although
 //! clients kept asking, then its connections to `db` are the first thing to look at.
+//!
+//! The virtual network observes the *calls*, which are the connections from one node to another.
+//! There are two tests for a silent edge:
+//!
+//! - If a node does not serve, any silence since the faults is a hint (`silent_since`). `explain`
+//!   puts it into a sentence, and `suspects` into a list of names.
+//! - `describe_silent` points out a silence even without an outage. That needs stronger evidence
+//!   (`has_broken_off`), because a node may simply have nothing to send.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,8 +35,8 @@ pub struct NodeEdges(Vec<NodeEdge>);
 struct NodeEdge {
     node: Node,
     edge: ServiceEdge,
-    /// The time of the node's last data on the edge, if that was during the load and not after the
-    /// heal.
+    /// The time of the node's last data on the edge, if that lies between the start of the load and
+    /// the recovery. `None` if the node has sent data since, or only during the start.
     silent_since: Option<Duration>,
     /// True if that silence began at a fault, and the node's usual pauses do not explain it.
     has_broken_off: bool,
@@ -49,6 +57,8 @@ impl NodeEdges {
             // A service that runs only once, during the start, is meant to fall silent.
             if caller.duty != Duty::Once {
                 let (link, edge) = (calls.link, ServiceEdge::new(&caller.name, &callee.name));
+                // The run samples the times of data now and then. `last_data` adds the very last
+                // one.
                 let sampled = record.nodes.call_times.get(&(link.from, link.to));
                 let times = data_times.entry((link.from, edge)).or_default();
                 times.extend(sampled.into_iter().flatten().chain(&calls.last_data));
@@ -61,8 +71,9 @@ impl NodeEdges {
             under_faults.map(|((_, load), (_, recovery))| load.start..recovery.start);
 
         let edges = data_times.into_iter().map(|((node, edge), times)| {
-            let is_silent = |at: &&Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
-            let silent_since = times.last().filter(is_silent);
+            let is_under_faults =
+                |at: &&Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
+            let silent_since = times.last().filter(is_under_faults);
             // `says` is the parsed content of the manifest.
             let service = manifest.says.service_of(node);
             // In a service with a leader, the followers may be idle just as standbys are.

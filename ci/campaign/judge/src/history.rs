@@ -1,6 +1,12 @@
 //! Checks the recorded history after a run. It is read back from its file, as `tribunal verify`
 //! would do. The checker's `CheckerReport` becomes a `Check`, which is one line of the run's
 //! report. A violation also gets a *diagnosis*, which names the anomaly, such as a stale read.
+//!
+//! The entry point is `check`, which takes these steps:
+//!
+//! 1. `judge_file` reads the history and runs the checker.
+//! 2. `check_durability` looks for lost writes, if the checker's model would allow them.
+//! 3. `diagnose_report` makes the `Check`, and for a violation also the `Refutation`.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -63,14 +69,21 @@ pub fn judge_file(
     checker: Checker,
     limits: Limits,
 ) -> Result<JudgedFile, HistoryError> {
-    let reading = ReadOptions {
+    let read_options = ReadOptions {
         memory: limits.memory,
         ..ReadOptions::default()
     };
-    // Prefer to stream the file. Load it whole only if that gives no result. The closure ignores
-    // the early notice of a violation.
-    if let Some(streamed) = Streamed::of_run(path, checker, &reading)?
-        && let Some(judged) = streamed.judge(checker, NIL_AS_IN_HEADER, ANY_ENGINE, &limits, &|| ())
+    // `verify` announces a violation before its report is ready. A run does not.
+    let ignore_early_notice = || ();
+    // Streaming saves memory, so load the whole file only if that gives no result.
+    if let Some(streamed) = Streamed::of_run(path, checker, &read_options)?
+        && let Some(judged) = streamed.judge(
+            checker,
+            NIL_AS_IN_HEADER,
+            ANY_ENGINE,
+            &limits,
+            &ignore_early_notice,
+        )
     {
         return Ok(JudgedFile {
             excerpt: streamed.excerpt(&judged, &limits),
@@ -78,8 +91,9 @@ pub fn judge_file(
         });
     }
 
-    let history = Input::open_within(path, reading)?.read(Format::Jsonl)?;
-    // Events that do not pair up are the recorder's mistake.
+    let history = Input::open_within(path, read_options)?.read(Format::Jsonl)?;
+    // Events that do not pair up are the recorder's mistake. Fail here, because an error in
+    // `judged` would blame the system's responses.
     history.pairs()?;
     Ok(JudgedFile {
         judged: checker.judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, limits),
@@ -87,9 +101,13 @@ pub fn judge_file(
     })
 }
 
+/// The results of `check`.
 pub struct HistoryChecks {
+    /// The verdict of the workload's checker.
     pub consistency: Check,
+    /// The verdict about lost writes, if it was needed.
     pub durability: Option<Check>,
+    /// The evidence, if `consistency` is invalid.
     pub refutation: Option<Refutation>,
 }
 
@@ -131,8 +149,9 @@ pub async fn check(
         large_values::add_remarks(&mut check.anomalies, &excerpt.history, plan);
         durability = Some(check);
     }
+    // This is the name of the kind of check, such as `linearizability`.
     let check_name = checker.checker();
-    let (consistency, refutation) = describe(check_name, report, excerpt, plan, roles);
+    let (consistency, refutation) = diagnose_report(check_name, report, excerpt, plan, roles);
     Ok(HistoryChecks {
         consistency,
         durability,
@@ -158,7 +177,7 @@ fn unread_check(checker: Checker, ended: LimitReached, plan: &Plan, folder: &Run
 }
 
 /// Turns a checker's report into a check. A violation also gets its diagnosis.
-fn describe(
+fn diagnose_report(
     name: &'static str,
     judged: CheckerReport,
     excerpt: Excerpt<'static>,
@@ -191,12 +210,12 @@ fn describe(
 
     large_values::add_remarks(&mut diagnosis.anomalies, &excerpt.history, plan);
 
-    let (witness, shown) = judged.witness.clone().unwrap_or_default();
+    let (as_json, as_text) = judged.witness.clone().unwrap_or_default();
     // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     let check = Check {
         broken_keys: judged.broken.clone(),
         anomalies: diagnosis.anomalies.clone(),
-        ..Check::invalid(name, about, witness, shown, Waited::Never)
+        ..Check::invalid(name, about, as_json, as_text, Waited::Never)
             .saying(diagnosis.headline.clone())
     };
     let refutation = Refutation {
@@ -218,8 +237,13 @@ pub fn check_durability(history: &History, roles: Roles<'_>) -> Check {
         return Check::valid(DURABILITY, "no acknowledged write is known to be lost");
     };
 
-    let steps = &found.anomalies.examples[0].steps;
-    let witness = json!({ "operations": Vec::from_iter(steps.iter().filter(|it| !it.is_context).filter_map(|it| it.invoked)) });
+    // The counterexample has the operations of the first example, without those that only give
+    // context.
+    let steps = found.anomalies.examples[0].steps.iter();
+    let invocations = steps
+        .filter(|it| !it.is_context)
+        .filter_map(|it| it.invoked);
+    let witness = json!({ "operations": Vec::from_iter(invocations) });
     let about = "acknowledged writes are missing at every node in the end";
     let check = Check::invalid(DURABILITY, about, witness, String::new(), Waited::Never);
     Check {
@@ -271,6 +295,7 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     message.unwrap_or("no message").to_owned()
 }
 
+/// Names the history of a run, as the `evidence` for `checker_panic`.
 pub fn kept_history(folder: &RunFolder) -> String {
     format!("the history in {}", shell_path(folder.shown()))
 }

@@ -1,5 +1,20 @@
-//! Gives the verdict on a protocol's invariants, from the *claims* of its nodes: the terms, votes
-//! and decisions in their logs.
+//! Gives the verdict on a protocol's invariants, such as one leader a term, at the end of a run.
+//!
+//! During the run, patterns from the manifest pick *claims* out of the nodes' logs, such as "n1
+//! leads in term 3". A response to the `leader` probe can be a claim too. Each claim gives a value
+//! to a *subject*, here the leader of term 3. Two claims with different values for one subject are
+//! a *contradiction*. `Claims` has already found those, and this file reports them.
+//!
+//! The first case that applies decides:
+//!
+//! | case | verdict |
+//! |---|---|
+//! | several nodes share a log, and the other claims show no violation | unknown |
+//! | there are no claims | none |
+//! | a node has forgotten a term that it promised | invalid |
+//! | two claims contradict each other | invalid |
+//! | there were too many subjects, or a part of a log was not read | unknown |
+//! | otherwise | valid |
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -36,10 +51,11 @@ pub fn check(record: &RunRecord) -> Option<Check> {
         ));
     }
 
-    let about = describe_checked(claims)?;
-    // A built-in node has told another node of a term, and was later in a lower one.
+    let checked = describe_checked(claims)?;
+    // A node that tells another node of a term promises never to return to a lower one. Only the
+    // built-in protocols log such promises.
     if let Some(pair) = &claims.forgotten_promise {
-        return Some(forgotten_promise(about, pair, record));
+        return Some(forgotten_promise(checked, pair, record));
     }
 
     // Put causes first: a second vote causes a second leader, and a second leader causes a second
@@ -47,7 +63,7 @@ pub fn check(record: &RunRecord) -> Option<Check> {
     let mut contradictions = Vec::from_iter(claims.contradictions.values());
     contradictions.sort_by_key(|it| (it.subject.kind != ClaimKind::Voted, it.subject.kind));
     if !contradictions.is_empty() {
-        return Some(violation(about, &contradictions, record));
+        return Some(violation(checked, &contradictions, record));
     }
 
     if claims.unchecked > 0 {
@@ -56,18 +72,20 @@ pub fn check(record: &RunRecord) -> Option<Check> {
         );
         return Some(Check::unknown(
             INVARIANTS,
-            about,
+            checked,
             FailureKind::CheckerGaveUp.because(why),
         ));
     }
     Some(match find_log_gap(record, "a contradiction") {
-        Some(gap) => Check::unknown(INVARIANTS, about, gap),
-        None => Check::valid(INVARIANTS, about),
+        Some(gap) => Check::unknown(INVARIANTS, checked, gap),
+        None => Check::valid(INVARIANTS, checked),
     })
 }
 
-/// Moves a broken invariant in front of a violation that has only stale reads. The invariant
-/// explains them, and no weaker model would help.
+/// Makes a broken invariant the headline of the report, if the history shows only stale reads.
+///
+/// For stale reads, the report would suggest a weaker consistency model that the history satisfies.
+/// But a broken invariant, such as two leaders, explains them, and is a bug under any model.
 pub fn rank(checks: &mut [Check]) {
     let is_broken =
         |check: &Check| check.checker == INVARIANTS && check.verdict == Conclusion::Invalid;
@@ -75,13 +93,14 @@ pub fn rank(checks: &mut [Check]) {
     if let Some(position) = checks.iter().position(is_broken)
         && checks[0].anomalies.has_only_stale_reads()
     {
-        // Drop the search for a weaker model, so that the report does not suggest one.
+        // Forget the weaker model that `holds`, so that the report does not suggest it.
         checks[0].anomalies.holds = None;
         checks[0].anomalies.has_tried_models = false;
         checks[..=position].rotate_right(1);
     }
 }
 
+/// Returns a note for each pattern that has never matched.
 pub fn notes(record: &RunRecord) -> Vec<String> {
     // The lines of a shared log have matched, and the verdict says why they do not count.
     if record.findings.shared_log.is_some() {
@@ -97,6 +116,8 @@ pub fn notes(record: &RunRecord) -> Vec<String> {
     notes.collect()
 }
 
+/// Lists the invariants that had claims, as in `one leader a term (12×)`. Returns `None` if there
+/// is nothing to report: no such claim, and no violation.
 fn describe_checked(claims: &Claims) -> Option<String> {
     let rules = [
         (ClaimKind::Leads, "one leader a term"),
@@ -113,26 +134,30 @@ fn describe_checked(claims: &Claims) -> Option<String> {
     Some(joined(clauses, ", ")).filter(|it| !it.is_empty() || claims.has_violation())
 }
 
-fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecord) -> Check {
+/// Builds the result for one or more contradictions. The first is the headline, and all are listed
+/// with their log lines.
+fn violation(checked: String, contradictions: &[&Contradiction], record: &RunRecord) -> Check {
     let mut lines = Vec::new();
     for contradiction in contradictions {
         // The headline already describes the first contradiction.
         if !lines.is_empty() {
-            lines.push(describe(contradiction));
+            lines.push(describe_contradiction(contradiction));
         }
         lines.extend(contradiction.claims.iter().map(|it| show_claim(it, record)));
-        lines.extend(describe_restarts(contradiction, record));
+        lines.extend(describe_crashes(contradiction, record));
     }
 
     let Contradiction { subject, claims } = contradictions[0];
-    let at = claims[1]
+    let contradicted_at = claims[1]
         .at
         .saturating_duration_since(record.timeline.origin);
-    // A contradiction without any fault may only mean that the pattern mixes up several groups.
-    // That cannot happen with `keeps_only_recent`, which is set for the built-in patterns.
+    // A node may run several consensus groups, each with its own terms. A user's pattern without
+    // `shard` mixes them up, and then finds contradictions even before the first fault. The
+    // built-in patterns have no such mistake, and only they set `keeps_only_recent`.
+    let has_built_in_patterns = record.findings.claims.keeps_only_recent;
     if subject.shard.is_none()
-        && !record.findings.claims.keeps_only_recent
-        && fault_before(&record.course.faults, at).is_none()
+        && !has_built_in_patterns
+        && fault_before(&record.course.faults, contradicted_at).is_none()
     {
         lines.push(
             "  No fault had begun. If a node runs several groups, capture each as `shard`."
@@ -144,17 +169,25 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
         "invariant": subject.kind.key(),
         subject.kind.subject(): subject.name,
         "nodes": claims.each_ref().map(|it| node_name(it.node)),
-        "began_ms": ms(claims[0].at, record),
-        "at_ms": ms(claims[1].at, record),
+        "began_ms": ms_into_run(claims[0].at, record),
+        "at_ms": ms_into_run(claims[1].at, record),
         "lines": lines,
     });
-    let says =
-        FailureKind::BrokenInvariant(title(subject.kind)).because(describe(contradictions[0]));
+    let says = FailureKind::BrokenInvariant(title(subject.kind))
+        .because(describe_contradiction(contradictions[0]));
     // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
-    Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
+    Check::invalid(
+        INVARIANTS,
+        checked,
+        witness,
+        lines.join("\n"),
+        Waited::Never,
+    )
+    .saying(says)
 }
 
-fn forgotten_promise(about: String, pair: &[Claim; 2], record: &RunRecord) -> Check {
+/// Builds the result for a node's promise of a term, and its later claim of a lower one.
+fn forgotten_promise(checked: String, pair: &[Claim; 2], record: &RunRecord) -> Check {
     const TITLE: &str = "A forgotten promise";
     let [promise, later] = pair;
     let node = node_name(promise.node);
@@ -164,15 +197,22 @@ fn forgotten_promise(about: String, pair: &[Claim; 2], record: &RunRecord) -> Ch
         "invariant": "promised",
         "term": promise.value,
         "nodes": [node, node],
-        "began_ms": ms(promise.at, record),
-        "at_ms": ms(later.at, record),
+        "began_ms": ms_into_run(promise.at, record),
+        "at_ms": ms_into_run(later.at, record),
         "lines": lines,
     });
     let says = FailureKind::BrokenInvariant(TITLE).because(format!(
         "{TITLE}: {node} told another node of term {}, and was later in term {}.",
         promise.value, later.value
     ));
-    Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
+    Check::invalid(
+        INVARIANTS,
+        checked,
+        witness,
+        lines.join("\n"),
+        Waited::Never,
+    )
+    .saying(says)
 }
 
 fn show_claim(claim: &Claim, record: &RunRecord) -> String {
@@ -180,11 +220,11 @@ fn show_claim(claim: &Claim, record: &RunRecord) -> String {
         .line
         .as_deref()
         .unwrap_or("(its response to the `leader` probe)");
-    let seconds = ms(claim.at, record) as f64 / 1e3;
+    let seconds = ms_into_run(claim.at, record) as f64 / 1e3;
     format!("{seconds:>7.2} s  {}  {line}", node_name(claim.node))
 }
 
-fn ms(at: Instant, record: &RunRecord) -> u64 {
+fn ms_into_run(at: Instant, record: &RunRecord) -> u64 {
     at.saturating_duration_since(record.timeline.origin)
         .as_millis() as u64
 }
@@ -198,7 +238,7 @@ fn title(kind: ClaimKind) -> &'static str {
     }
 }
 
-fn describe(contradiction: &Contradiction) -> String {
+fn describe_contradiction(contradiction: &Contradiction) -> String {
     let Contradiction { subject, claims } = contradiction;
     let [first, second] = claims.each_ref().map(|it| node_name(it.node));
     let [one, other] = claims.each_ref().map(|it| &it.value);
@@ -228,7 +268,7 @@ fn describe(contradiction: &Contradiction) -> String {
 
 /// Names the nodes that crashed between the two claims. Such a crash points to state that a node
 /// did not keep on its disk.
-fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Option<String> {
+fn describe_crashes(contradiction: &Contradiction, record: &RunRecord) -> Option<String> {
     let [from, until] = contradiction
         .claims
         .each_ref()
@@ -245,12 +285,12 @@ fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Optio
         return None;
     }
 
-    let lead = match contradiction.subject.kind {
+    let suspicion = match contradiction.subject.kind {
         ClaimKind::Leads => "a term or a vote may not have survived that",
         _ => "either the first was not made durable, or its line is logged too early",
     };
     Some(format!(
-        "  {} crashed in between: {lead}.",
+        "  {} crashed in between: {suspicion}.",
         joined(nodes, ", ")
     ))
 }

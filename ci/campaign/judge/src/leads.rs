@@ -3,15 +3,21 @@
 //!
 //! `add_to` takes these steps:
 //!
-//! 1. Find the violation's `Trail`: the period and the operations around it. A violation in the
-//!    history has one in its diagnosis. For any other, it is made from the run's record.
+//! 1. Find the violation's `Trail`: the period and the operations around it. For a violation in the
+//!    history, the *diagnosis* of its counterexample has one. For any other, such as a crash, it is
+//!    made from the run's record.
 //! 2. Narrow the trail to the rounds since the system was last known to be right.
 //! 3. Rank the faults by how well they fit the trail, and search the nodes' logs around it. Both go
 //!    into the `circumstances` of the checker's result.
-//! 4. Add a hint to its headline (`says`), if some service looks suspicious.
+//! 4. In two cases, add a hint to the result's headline, which says where to look first.
 //! 5. Name the round to blame.
 //!
-//! An *eventual* read, in a user's model, must be right only once background work is done.
+//! The hints of step 4 are for systems of several services:
+//!
+//! | violation | the hint names |
+//! |---|---|
+//! | a wrong *eventual* read, which must be right only once background work is done | the nodes that have stopped talking to a service, or else the services that work in the background |
+//! | a test that never passed again after a fault | the nodes that have stopped talking to a service |
 
 use std::ops::Range;
 use std::time::Duration;
@@ -57,12 +63,12 @@ pub fn add_to(
         return add_to_outage(report, record, folder);
     }
 
-    let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
+    let eventual_read_hint =
+        silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
-        // The counterexample, if it belongs to this check.
-        let own_refutation = refutation.filter(|it| it.checker == check.checker);
-        let trail = match own_refutation {
+        let refutation_of_check = refutation.filter(|it| it.checker == check.checker);
+        let trail = match refutation_of_check {
             Some(refutation) => refutation.diagnosis.trail.clone(),
             None => trail_in_record(check, record, edges),
         };
@@ -70,13 +76,17 @@ pub fn add_to(
             continue;
         };
 
-        // If any check has a counterexample, its diagnosis has ranked the faults as the history has
-        // them, to name one in its headline. Use the same faults, so that the leads agree with it.
+        // The faults are recorded twice, in the history and in the report. The diagnosis of a
+        // counterexample has used those of the history, to name one in its headline. Use the same
+        // record then, so that the leads agree with that headline.
         let all_faults = match refutation {
             Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
             None => TimedFault::all_of_run(&report.faults),
         };
-        let keys = own_refutation.and_then(wrong_keys);
+
+        // The check after each round reads keys back. The last one that read the wrong keys shows
+        // when they were still right.
+        let keys = refutation_of_check.and_then(wrong_keys);
         suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all_faults);
 
         let ranked = trail.rank(all_faults);
@@ -85,22 +95,23 @@ pub fn add_to(
         // An eventual read that stays wrong means that some background work was never done. So
         // point to the services that do such work.
         if let Some(headline) = check.says.as_mut().filter(|_| is_of_eventual_read(&trail)) {
-            headline.extend(hint);
-        } else if first_without_recovery(check, record).is_some() {
+            headline.extend(eventual_read_hint);
+        } else if first_test_without_recovery(check, record).is_some() {
             let headline = check.says.get_or_insert_default();
             headline.extend(silence_hint(edges));
         }
 
-        let is_in_history = own_refutation.is_some();
+        let is_in_history = refutation_of_check.is_some();
         report.failed_in = suspects::find_failed_round(&record.course, Some(&leads), is_in_history);
         check.circumstances = Some(leads);
         // Only the first violation with a trail gets leads.
         return;
     }
 
-    // No violation has a trail, so there are no leads and no evidence in the history (`false`).
+    // No violation has a trail.
     if report.verdict == Conclusion::Invalid {
-        report.failed_in = suspects::find_failed_round(&record.course, None, false);
+        let (leads, is_in_history) = (None, false);
+        report.failed_in = suspects::find_failed_round(&record.course, leads, is_in_history);
     }
 }
 
@@ -110,8 +121,9 @@ fn is_of_eventual_read(trail: &Trail) -> bool {
     trail.changes.is_some()
 }
 
-/// Returns the keys of the operation that completes the violation. `None` for an eventual read,
-/// which must be right only in the end, so that no round has checked it.
+/// Returns the keys of the operation that completes the violation. Returns `None` for an eventual
+/// read: it may be wrong until the end of the run, so no earlier round proves that its key was
+/// right.
 fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
     let diagnosis = &refutation.diagnosis;
     if is_of_eventual_read(diagnosis.trail.as_ref()?) {
@@ -127,11 +139,13 @@ fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
         .iter()
         .find(|it| it.index == invoked)?;
     Some(match (&event.key, &event.value) {
+        // A transaction has no key itself, but each of its micro-operations has one.
         (None, Value::List(steps)) => steps.iter().filter_map(key_of_step).cloned().collect(),
         (key, _) => vec![key.clone().unwrap_or(Value::Null)],
     })
 }
 
+/// Adds leads to the first check with an unknown verdict, if the run had an outage.
 fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder) {
     let mut checks = report.checks.iter_mut();
     let unknown = checks.find(|check| check.verdict == Conclusion::Unknown);
@@ -201,7 +215,7 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
 /// Some test commands may fail under a fault, and only have to pass again after the heal. If this
 /// check's violation is that they never did, returns the first execution after their last pass. The
 /// cause lies there, and not in the time that the run has since waited for a recovery.
-fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
+fn first_test_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
     let tests = record.tests.as_ref()?;
     if check.checker != TESTS || !tests.plan.shows_recovery_only {
         return None;
@@ -215,7 +229,7 @@ fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'
 /// Returns the trail of a violation that is not in the history. `None` if it has no time, as when
 /// the user's own checker has found it.
 fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
-    if let Some(first) = first_without_recovery(check, record) {
+    if let Some(first) = first_test_without_recovery(check, record) {
         return Some(Trail::before(first.began..first.ended));
     }
 
@@ -234,13 +248,14 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
             Some(Trail::before(at..at))
         }
         LIVENESS => {
-            // Look at the start of the silence, because the fault that broke the connections is
-            // over by the time of the heal.
+            // The violation may name connections that have fallen silent. Look at the start of the
+            // silence, because the fault that broke them came then, and not at the final heal.
             if let Some(at) = first_silence(check, edges) {
                 return Some(Trail::before(at..at + SILENCE_AFTERMATH));
             }
 
-            // The cause came before the wait for a recovery, and not at its end.
+            // The run has waited in vain for the system, with a minority down or after a round. The
+            // cause came before that wait, so the trail must reach back to its start.
             if check.kind == Some(FailureKind::MinorityOutage) {
                 return Some(Trail::before(record.course.survivors.as_ref()?.waited()));
             }
@@ -248,6 +263,7 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
                 return Some(Trail::before(breakdown.time.start..breakdown.time.start));
             }
 
+            // Otherwise, the system did not recover after the last heal.
             let healed = Duration::from_nanos(record.course.healing.healed_ns);
             let (_, last_phase) = record.timeline.phases().last()?;
             let ended = last_phase.start.saturating_duration_since(origin);
@@ -296,7 +312,7 @@ fn collect(
             says: outline.describe_with_losses(),
             from_ms: ms(time.start),
             until_ms: (time.end != u64::MAX).then(|| ms(time.end)),
-            failing_keys: changes.as_ref().and(Some(ranked.failing_keys)),
+            failing_keys: is_of_eventual_read(trail).then_some(ranked.failing_keys),
         }
     });
     Circumstances {

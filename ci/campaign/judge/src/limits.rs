@@ -4,10 +4,13 @@
 //! raise `limits.recovery`". A *key* is the place of that limit in the manifest or the campaign
 //! file.
 //!
-//! The key follows from the kind of a failure, and never from its text. That is a rule for all of
-//! this crate: a verdict rests on what the run observed, or on what the user declared. The names of
-//! services and tests, and the words of errors and logs, may only choose a hint. The two exceptions
-//! are a runtime's exact report of a crash, and `timed out` from a driver that has waited.
+//! `find_key` chooses the key by the kind of a failure, and never by its text.
+//!
+//! # A rule for this whole crate
+//!
+//! A verdict rests on what the run observed, or on what the user declared. The names of services
+//! and tests, and the words of errors and logs, may only choose a hint. The two exceptions are a
+//! runtime's exact report of a crash, and `timed out` from a driver that has waited.
 //! `tests/wording.rs` changes the words, and expects the same verdicts.
 
 use std::collections::BTreeSet;
@@ -23,19 +26,20 @@ use tribunal_terminal::exit::Conclusion;
 
 const DEADLINE: &str = "`deadline` in a campaign file";
 
-/// Appends advice on the limit to the text of each checker's result that is not valid. `course`
-/// holds the observations of the run.
+/// Appends advice on the limit to each checker's result that is not valid. A violation gets a
+/// further sentence in `says`, its description. An unknown result gets a further clause in its
+/// `reason`. `course` holds the observations of the run.
 pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
-    // Name each key only once. One outage may leave several checks unknown, and their reasons are
-    // joined.
-    let mut named = BTreeSet::new();
+    // One outage may leave several results unknown, and the verdict joins their reasons. So a
+    // reason names a key only if no earlier result has that key.
+    let mut named_keys = BTreeSet::new();
     for check in checks
         .iter_mut()
         .filter(|it| it.verdict != Conclusion::Valid)
     {
-        let new_key = find_key(check, plan, course).filter(|key| named.insert(*key));
+        let new_key = find_key(check, plan, course).filter(|key| named_keys.insert(*key));
         if check.verdict == Conclusion::Invalid
-            && let Some(sentence) = describe_limit(check, plan, course)
+            && let Some(sentence) = advice_for_violation(check, plan, course)
         {
             let says = check
                 .says
@@ -49,9 +53,10 @@ pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
 }
 
 /// Returns the advice for a violation, as a sentence.
-fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String> {
+fn advice_for_violation(check: &Check, plan: &Plan, course: &Course) -> Option<String> {
     let (recovery, settle) = (plan.recovery_limit(), plan.load.settle);
     Some(match check.kind {
+        // This follows a sentence which says that the workers of a job queue have stalled.
         Some(FailureKind::Anomaly(Anomaly::StalledWorkers)) => {
             format!("They had {recovery:?} (`limits.recovery`).")
         }
@@ -92,8 +97,10 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
             // so only a manifest can raise them.
             return plan.system.info.manifest().and(Some("`limits.settle`"));
         }
+        // No wait ran out, so no limit is to blame.
         (_, Waited::Never) => return None,
 
+        // From here on, some wait ran out.
         (Some(TestFailed(_)), _) => "`timeout` under [test]",
         // Reads that may lag were still wrong when their time was up.
         (_, Waited::During(Phase::FinalReads)) if course.settlement == Settlement::Stalled => {

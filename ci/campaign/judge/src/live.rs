@@ -9,6 +9,9 @@
 //! 3. `find_backlog` tells the run which reads to repeat, because they may lag and are not right
 //!    yet. A user's model can declare two such kinds. A *stale* read may return an old value, and
 //!    an *eventual* read must be right only some time after the last change.
+//!
+//! The thread runs `check_events`, and shares its findings in a `LiveResult`. After the run,
+//! `combine` and `check_early_end` compare the early findings with the check of the whole history.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,7 +47,8 @@ use super::time_limit;
 /// The shortest pause before the checker flushes, which checks all buffered events.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The ratio of the pause to the time that the last flush took, if that gives a longer pause.
+/// The pause is at least this many times as long as the last flush took, so that slow flushes do
+/// not take up the processor.
 const FLUSH_BACKOFF: u32 = 20;
 
 /// The longest time that the next round waits for the checker to finish the last round.
@@ -55,16 +59,20 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 pub struct LiveChecker {
     /// The property to check. `None` if the workload is not checked live.
     property: Option<LiveProperty>,
+    /// The way in which the whole history is checked after the run.
     judge: Judge,
     workload: &'static WorkloadInfo,
+    /// The checker for `check_round`, once `follow` has created one.
     rounds: Arc<Mutex<Option<RoundChecker>>>,
     /// The user's model, if it has stale or eventual reads.
     lagging_model: Option<&'static ModelSpec>,
     /// True if registers are held to less than linearizability.
     has_weaker_model: bool,
+    /// The file to which the history is being written.
     history: PathBuf,
     limits: Limits,
     result: Arc<Mutex<LiveResult>>,
+    /// Becomes true at the first violation, which wakes `await_violation`.
     violated: watch::Sender<bool>,
 }
 
@@ -83,6 +91,7 @@ pub struct LiveResult {
     pub found_at: Option<Instant>,
     /// The message, if the checker has panicked.
     pub panic: Option<String>,
+    /// All keys with a violation. Null stands for a history without keys.
     pub refuted_keys: BTreeSet<Value>,
     /// True while a round waits for the checker. The checker clears it when no event is left.
     pub is_awaited: bool,
@@ -97,7 +106,7 @@ pub struct LiveViolation {
 }
 
 impl LiveViolation {
-    fn place(&self) -> String {
+    fn describe_where(&self) -> String {
         match &self.key {
             Some(key) => format!("on key {key} at event {}", self.event),
             None => format!("at event {}", self.event),
@@ -106,6 +115,7 @@ impl LiveViolation {
 }
 
 impl LiveResult {
+    /// Returns whether a round waits for the checker, and the checker is still running.
     fn is_catching_up(&self) -> bool {
         self.is_awaited && self.ended.is_none() && self.panic.is_none()
     }
@@ -127,8 +137,9 @@ impl LiveResult {
         }
     }
 
+    /// Returns the line about the live check in the run's report.
     pub fn note(&self) -> RunNote {
-        let seen = match &self.violation {
+        let finding = match &self.violation {
             // Do not call it the first. The verdict may name an earlier violation, on a key that
             // was given up here.
             Some(_) if self.given_up > 0 => "a violation".to_owned(),
@@ -151,7 +162,7 @@ impl LiveResult {
 
         let lag = HumanTime(self.lag);
         let note =
-            format!("checked live: {seen} (the checker lagged by up to {lag}){given_up}{ended}");
+            format!("checked live: {finding} (the checker lagged by up to {lag}){given_up}{ended}");
         // The terminal omits a `Usual` note, and always shows a `Telling` one.
         if self.violation.is_none() && given_up.is_empty() && ended.is_empty() {
             return RunNote::Usual(note);
@@ -213,14 +224,16 @@ impl LiveChecker {
 }
 
 impl LiveCheck for LiveChecker {
+    /// Begins to follow the history that `recorder` writes.
     fn follow(&self, header: &Header, recorder: &Recorder) {
         if let Some(property) = self.property {
             self.spawn(property, header, recorder);
         }
 
-        // With a live check, a round need not run a checker of its own. `RoundChecker` knows that
-        // only for `Checker::Order`, the check of linearizability. So pass it that for regular sets
-        // too.
+        // With a live check, a round need not run a checker of its own. `RoundChecker` relies on
+        // the live check only if it is given `Checker::Order`, the check of linearizability. So
+        // give it that for regular sets too. It then only looks at the keys that the live check has
+        // refuted.
         let judge = match self.property {
             Some(LiveProperty::RegularSets) => Judge::History(Checker::Order(Spec::Set)),
             _ => self.judge,
@@ -244,7 +257,7 @@ impl LiveCheck for LiveChecker {
             result
                 .violation
                 .as_ref()
-                .map(LiveViolation::place)
+                .map(LiveViolation::describe_where)
                 .unwrap_or_default()
         })
     }
@@ -307,13 +320,13 @@ impl LiveCheck for LiveChecker {
 /// Returns the number of different responses to the marked reads, because a new one shows progress.
 fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     let mut responses = BTreeSet::new();
-    for place in (0..history.events.len()).rev() {
-        let event = &history.events[place];
+    for position in (0..history.events.len()).rev() {
+        let event = &history.events[position];
         match (event.kind, model.operation(&event.f).map(|it| it.access)) {
             (Kind::Ok, Some(Access::Eventually)) => {
                 responses.insert((event.f.clone(), event.key.clone(), event.value.clone()));
             }
-            (Kind::Invoke, Some(Access::Eventually)) => history.mark_final(place),
+            (Kind::Invoke, Some(Access::Eventually)) => history.mark_final(position),
             (Kind::Invoke, Some(access)) if !access.is_read() => break,
             _ => {}
         }
@@ -333,7 +346,7 @@ fn catch_up(result: &Mutex<LiveResult>) {
 /// Combines the live check and the final check into one result. If only the live check has found a
 /// violation, the final check has given up, or one of them is wrong.
 pub fn combine(live: &LiveResult, check: Check) -> Check {
-    let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
+    let Some(place) = live.violation.as_ref().map(LiveViolation::describe_where) else {
         return check;
     };
     match (check.verdict, &live.violation) {
@@ -390,7 +403,7 @@ fn check_events(
             None => Err(RecvTimeoutError::Timeout),
         };
         let has_caught_up = is_awaited && received.is_err();
-        let result = match received {
+        let checked = match received {
             // There is no event, and no reason to flush yet.
             Err(RecvTimeoutError::Timeout) if !is_awaited && Instant::now() < next_flush => {
                 continue;
@@ -402,14 +415,14 @@ fn check_events(
             Err(error) => {
                 is_over = error == RecvTimeoutError::Disconnected;
                 let began = Instant::now();
-                let result = checker.flush();
+                let flushed = checker.flush();
                 let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
                 next_flush = Instant::now() + pause;
-                result
+                flushed
             }
         };
 
-        let violation = match result {
+        let violation = match checked {
             Ok(violation) => violation,
             // The check after the run reports this error too.
             Err(expected) => {
@@ -419,19 +432,21 @@ fn check_events(
             }
         };
 
-        let mut seen = shared.lock();
-        seen.lag = checker.lag();
-        seen.given_up = checker.given_up();
+        let mut findings = shared.lock();
+        findings.lag = checker.lag();
+        findings.given_up = checker.given_up();
         if let Some(violation) = violation {
-            seen.refuted_keys
+            findings
+                .refuted_keys
                 .insert(violation.key.clone().unwrap_or(Value::Null));
-            seen.add_violation(LiveViolation {
+            findings.add_violation(LiveViolation {
                 key: violation.key.map(|key| key.to_string()),
                 event: violation.event,
             });
             violated.send_replace(true);
         } else if has_caught_up {
-            seen.is_awaited = false;
+            // The queue is empty, and the flush has found nothing more, so the round can go on.
+            findings.is_awaited = false;
         }
     }
 }
@@ -529,7 +544,7 @@ mod tests {
 
         checking.join().unwrap();
         let violation = live.result().unwrap().violation.unwrap();
-        assert_eq!(violation.place(), "on key 1 at event 7");
+        assert_eq!(violation.describe_where(), "on key 1 at event 7");
     }
 
     #[test]
@@ -547,7 +562,7 @@ mod tests {
             ..LiveResult::default()
         };
         assert!(matches!(usual.note(), RunNote::Usual(_)));
-        for (seen, says) in [
+        for (findings, says) in [
             (hard, "2 keys were too hard"),
             (broken.clone(), "first violation on key 7"),
             (
@@ -558,7 +573,7 @@ mod tests {
                 "checked live: a violation (",
             ),
         ] {
-            assert!(matches!(seen.note(), RunNote::Telling(note) if note.contains(says)));
+            assert!(matches!(findings.note(), RunNote::Telling(note) if note.contains(says)));
         }
     }
 }

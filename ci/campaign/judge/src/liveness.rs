@@ -10,6 +10,10 @@
 //! - `breakdown`, with a *lapse*: a kind of operation failed for longer than the limit of
 //!   [the recovery rule](tribunal_record::recovery), although no fault was in place.
 //!
+//! `Outage::of` classifies these, and `check` builds the line. A `Check` has a short text for that
+//! line (`about`), a sentence for the verdict (`says`), and details in JSON (`witness`). The file
+//! ends with the separate line `availability`.
+//!
 //! In a system of several services, only some nodes get clients: the first `client_nodes()`.
 
 use serde_json::json;
@@ -88,8 +92,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     // The edges are the connections between services, which may explain an outage.
     let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
     let mut check = match Outage::of(plan, course) {
-        Some(Outage::WithoutMinority) => describe_minority(course.survivors.as_ref()?),
-        Some(_) if course.stuck.is_none() => describe_lapse(course, &plan.system, &edges)?,
+        Some(Outage::WithoutMinority) => minority_violation(course.survivors.as_ref()?),
+        Some(_) if course.stuck.is_none() => lapse_violation(course, &plan.system, &edges)?,
         _ => check_recovery(course, &plan.system, &edges)?,
     };
     if let Some(says) = &mut check.says {
@@ -99,6 +103,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     Some(check)
 }
 
+/// Checks that the cluster served after the last heal. Returns `None` if the run did not get there.
 fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
     let (since, healed) = if course.faults.is_empty() {
         ("after the load", "")
@@ -120,7 +125,8 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
 
     let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
-    // Begin with the most general description, and narrow it as far as the evidence allows.
+    // `who` and `about` name the culprit as closely as the evidence allows. Each of these cases
+    // overrides the ones before: the cluster, some services, some nodes with clients, hung nodes.
     let mut about = format!("served nothing for {} {since}", HumanTime(*time));
     let mut witness = json!({ "why": why });
     let mut who = "The cluster".to_owned();
@@ -135,9 +141,9 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
 
     // If only some nodes with clients failed, name them. The others may well have served.
-    if (1..=system.client_nodes()).any(|node| !nodes.contains(&node))
-        && nodes.iter().any(|node| *node <= system.client_nodes())
-    {
+    let is_any_client_node_spared = (1..=system.client_nodes()).any(|node| !nodes.contains(&node));
+    let has_any_client_node_failed = nodes.iter().any(|node| *node <= system.client_nodes());
+    if is_any_client_node_spared && has_any_client_node_failed {
         who = joined(nodes.iter().map(|node| node_name(*node)), " and ");
         about = format!("did not get ready in {} {since}", HumanTime(*time));
     }
@@ -179,7 +185,8 @@ fn hangs_in_recovery(course: &Course) -> bool {
     hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung
 }
 
-fn describe_minority(survivors: &MinorityLoss) -> Check {
+/// Builds the violation for nodes that did not serve while a minority was down.
+fn minority_violation(survivors: &MinorityLoss) -> Check {
     let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
@@ -192,7 +199,8 @@ fn describe_minority(survivors: &MinorityLoss) -> Check {
     Check::invalid(LIVENESS, about, witness, shown, waited).saying(says)
 }
 
-fn describe_lapse(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
+/// Builds the violation for the run's lapse, if it had one.
+fn lapse_violation(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
     let (about, lapse) = (course.breakdown.as_ref()?.describe(), course.lapse()?);
     let (why, nodes) = (&lapse.last_error, Vec::from_iter(lapse.node));
     let error = why.lines().next().unwrap_or_default();
@@ -223,10 +231,11 @@ fn describe_lapse(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(kind.because(says)))
 }
 
-/// Returns whether at least one node has not failed its final reads with an error.
+/// Returns whether some node may still serve. Of the `nodes` nodes with clients, that is any whose
+/// final reads did not end with an error.
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
-    let in_vain = unanswered.iter().filter(|node| node.why.is_some());
-    in_vain.count() < nodes
+    let failed_nodes = unanswered.iter().filter(|node| node.why.is_some());
+    failed_nodes.count() < nodes
 }
 
 /// Checks that at least this share of the operations succeeded.
@@ -237,6 +246,8 @@ pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
         return Check::valid("availability", about);
     }
 
+    // An overloaded host can cause timeouts, and may then excuse the violation. Operations that
+    // were refused would not have succeeded with more time.
     let has_timeouts = counts.info > 0;
     let waited = if has_timeouts {
         Waited::During(Phase::Load)

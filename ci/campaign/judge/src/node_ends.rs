@@ -1,8 +1,15 @@
 //! Checks that no node has crashed or panicked by itself.
 //!
-//! While a node's process lives on, only a log line that begins with Rust's own form of a panic is
-//! a violation. If other text comes before the panic, the line may be a quotation, and the verdict
-//! is unknown.
+//! `check` goes by the first of these that the run has:
+//!
+//! | evidence | verdict |
+//! |---|---|
+//! | a node exited by itself, although no fault asked it to | invalid |
+//! | a line of a node's log begins with Rust's report of a panic | invalid |
+//! | such a report follows other text on its line, so it may be a quotation | unknown |
+//! | a signal from outside killed a node, as when memory runs out | unknown |
+//!
+//! The file also writes the report's notes on stack traces and on restarts.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -31,6 +38,7 @@ use tribunal_terminal::units::times;
 use super::circumstances::{describe, describe_versions};
 use super::panic_excuses::unexcused_parts;
 
+/// The number of log lines that are shown from a panic on.
 const PANIC_LINES: usize = 12;
 const QUOTE_LENGTH_MAX: usize = 200;
 
@@ -68,7 +76,7 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
     }
 
     // No node exited by itself, but a thread may have panicked. Search the logs.
-    let mut doubt = None;
+    let mut unclear_panic = None;
     for node in 1..=system.nodes {
         let log = folder.node(node).join("log");
         let from = excused_bytes(node, record);
@@ -78,13 +86,13 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
             match find_panic(&log, part.start.max(from)..part.end) {
                 Some(LoggedPanic::Certain(lines)) => return panic_result(node, &log, &lines),
                 Some(LoggedPanic::Prefixed(line)) => {
-                    doubt = Some(unclear_panic_result(node, &line))
+                    unclear_panic = Some(unclear_panic_result(node, &line))
                 }
                 None => {}
             }
         }
     }
-    if let Some(check) = doubt {
+    if let Some(check) = unclear_panic {
         return check;
     }
 
@@ -104,8 +112,9 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
     Check::unknown("crash", about, reason)
 }
 
-/// Returns advice, with a leading space, for a service without clients that exited late after a
-/// disk error. Such a service has a limited time to exit.
+/// Returns advice, with a leading space, for a service without clients that exited after a fault
+/// such as a disk error. That fault excuses an exit, but only within `limits.recovery`. This exit
+/// came later.
 fn late_exit_advice(
     system: &SystemPlan,
     record: &RunRecord,
@@ -155,8 +164,9 @@ fn restart_advice(
     ))
 }
 
-/// Returns the number of bytes at the start of a log in which a node may have panicked because it
-/// was refused `io_uring`.
+/// Returns the number of bytes at the start of a log in which a panic is excused. The harness
+/// cannot intercept writes through `io_uring`, so it first refuses that interface. A node that
+/// fails without it is restarted with it, and its log up to then does not count.
 fn excused_bytes(node: Node, record: &RunRecord) -> u64 {
     record
         .nodes
@@ -187,6 +197,7 @@ fn unclear_panic_result(node: Node, line: &str) -> Check {
     )
 }
 
+/// Returns the violation for the first of `count` crashes. A panic counts from the byte `log_from`.
 fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     let (node, exit) = (node_name(event.node), event.exit);
     let about = match count {
@@ -208,6 +219,7 @@ fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
         .saying(FailureKind::NodeEnded(exit).because(says))
 }
 
+/// Returns a sentence with `what`, and with the error that the log `lines` name, if they do.
 fn with_cause(what: &str, lines: &[String]) -> String {
     match stack_traces::own_cause(lines) {
         Some(cause) => format!("{what}: `{cause}`."),

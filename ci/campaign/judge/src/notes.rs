@@ -5,6 +5,10 @@
 //! - `Thin`: the run tested too little of something. These come first.
 //! - `Telling`: a sentence that is always shown in full.
 //! - `InParts`: a finding, perhaps with advice, which may be shortened to fit.
+//!
+//! `collect` joins four groups, in this order: `thin_notes`, `telling_notes`, a note on the live
+//! check of the history, and `ineffective_faults`. Most other functions here write one kind of
+//! note.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -41,8 +45,8 @@ use super::{
 /// and for each other.
 const CLIENTS_PER_CORE: f64 = 64.0;
 
-/// The factor by which the advised number of clients exceeds the busy ones. By Little's law, those
-/// are the rate times the wait. More clients also wait longer, hence the headroom.
+/// A factor for the advised number of clients. By Little's law, a rate needs as many clients as the
+/// rate times the wait for a response. But that wait grows with more clients, so advise extra ones.
 const CLIENTS_HEADROOM: f64 = 2.0;
 
 /// Returns all notes of a run. `live` is the result of checking the history while it was recorded,
@@ -54,6 +58,21 @@ pub fn collect(
     live: Option<&LiveResult>,
     load: Option<&PhaseReport>,
 ) -> Vec<RunNote> {
+    let telling = telling_notes(plan, folder, record)
+        .into_iter()
+        .map(RunNote::Telling);
+    let thin = thin_notes(plan, record, load).into_iter();
+    let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
+    notes.extend(live.map(LiveResult::note));
+
+    let faults = faults_not_left_to_scenarios(plan, &record.course);
+    let without_effect = ineffective_faults(&faults).into_iter();
+    notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
+    notes
+}
+
+/// Returns the notes that are always shown in full.
+fn telling_notes(plan: &Plan, folder: &Path, record: &RunRecord) -> Vec<String> {
     let mut notes = plan.system.unknown_operations();
     notes.extend(notes_on_the_end(plan, &record.course));
     notes.extend(note_on_changed_start(plan, &record.course));
@@ -88,15 +107,17 @@ pub fn collect(
     notes.extend(messages::summarize(folder, operations));
     notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
 
-    let telling = notes.into_iter().map(RunNote::Telling);
-    let thin = thin_notes(plan, record, load).into_iter();
-    let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
-    notes.extend(live.map(LiveResult::note));
+    notes
+}
 
-    // Name the faults without effect. Optional scenarios report their own misses, so skip their
-    // faults. Generated scenarios count as optional. They do not say why a power loss left a disk
-    // untested, so keep those faults.
-    let mut faults = record.course.faults.clone();
+/// Returns the faults that need a note if they had no effect.
+///
+/// An optional scenario reports by itself that it missed its aim, so its faults need none. That
+/// applies if all scenarios are optional, as generated ones always are. But no scenario says why a
+/// power loss left a disk untested, so such a fault is kept.
+fn faults_not_left_to_scenarios(plan: &Plan, course: &Course) -> Vec<FaultReport> {
+    let mut faults = course.faults.clone();
+    let plays_scenarios = plan.faults.has_steps();
     let mut from_file = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
     if plays_scenarios && from_file.all(|it| it.is_optional) {
         let is_reported_by_scenario = |fault: &FaultReport| {
@@ -105,14 +126,13 @@ pub fn collect(
         };
         faults.retain(|it| !is_reported_by_scenario(it));
     }
-    let without_effect = ineffective_faults(&faults).into_iter();
-    notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
-    notes
+    faults
 }
 
 /// Returns a note if a counterexample rests on a refused `cas`. The mistake may be in a driver that
 /// reports a conflict like a mismatch.
 pub fn note_on_refused_cas(plan: &Plan, checks: &[Check]) -> Option<String> {
+    // Only a system with a manifest has a driver that the user can correct.
     plan.system.info.manifest()?;
     let mut refuted = checks
         .iter()
@@ -127,6 +147,8 @@ pub fn note_on_refused_cas(plan: &Plan, checks: &[Check]) -> Option<String> {
         })
 }
 
+/// Says how the requests were divided among nodes that share the work, such as the back ends of a
+/// load balancer.
 fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
     let all: u64 = served.values().sum();
     if all == 0 {
@@ -140,7 +162,6 @@ fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
         )
     };
     let shares = joined(served.iter().map(share), ", ");
-    // The counts come from nodes that share the work, such as the back ends of a load balancer.
     Some(format!("the back ends served {all} requests: {shares}"))
 }
 
@@ -157,6 +178,7 @@ fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
 fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
     let node = tribunal_nemesis::node_name(course.exits.first()?.node);
     let round = course.rounds.last()?;
+    // A round counts the scenarios of the campaign file from 1.
     let script = plan
         .faults
         .playlist
@@ -178,9 +200,9 @@ fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
 /// Names the phases after the load that did not take place.
 fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     let mut notes = Vec::new();
-    // Miss the comparison of replicas only where one would expect it: in a plain cluster that
-    // stores the data of a workload. A protocol stores none if it begins afresh for each key
-    // (`has_instances`), or if only its properties are checked.
+    // A note that replicas were not compared makes sense only if the system has replicas: several
+    // nodes of one service, which store the data of a workload. A protocol stores none if it begins
+    // afresh for each key (`has_instances`), or if only its properties are checked.
     let workload = plan.load.workload;
     let is_plain_cluster = plan.system.nodes > 1 && !plan.system.info.is_composed();
     let stores_data = !workload.has_only_tests()
@@ -252,18 +274,19 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
     notes
 }
 
+/// Returns the note of `rate_note`, with no more clients in its advice than this host has room for.
 fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<ThinNote> {
     let cores = thread::available_parallelism().map_or(1, usize::from) as f64;
     let cpu_seconds = record.cpu.harness + record.cpu.nodes;
     let busy_cores = cpu_seconds / record.timeline.began.elapsed().as_secs_f64();
 
     let by_operation = record.clients.meter.by_operation();
-    let useful = match super::overload::shortage_of_run(record) {
+    let clients_max = match super::overload::shortage_of_run(record) {
         // More clients would only wait for the same cores.
         Some(_) => 0.0,
         None => useful_clients(cores, busy_cores),
     };
-    let text = rate_note(plan, load, &by_operation, useful)?;
+    let text = rate_note(plan, load, &by_operation, clients_max)?;
     Some(ThinKind::LowRate.note(text))
 }
 
@@ -274,11 +297,12 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     let service = plan.system.info.client_service().and_then(|it| it.name);
     let followers = record.clients.meter.last_responses.followers();
     for node in missed.filter(|node| node.refused) {
-        // Skip a follower that has shown that it keeps up. Without that evidence, a broken node
-        // looks the same. The gap is the number of entries that others have applied since this node
-        // last did.
-        let gap = record.findings.claims.applied_gap(service, node.node);
-        if followers.contains(&node.node) && gap.is_some_and(|it| it < GAP_MIN) {
+        // A follower may rightly refuse reads, but a broken node looks the same. So skip a follower
+        // only if its log shows that it keeps up: the other nodes have applied few entries since it
+        // last applied one.
+        let entries_behind = record.findings.claims.applied_gap(service, node.node);
+        let keeps_up = entries_behind.is_some_and(|it| it < GAP_MIN);
+        if followers.contains(&node.node) && keeps_up {
             continue;
         }
         let name = node_name(node.node);
@@ -306,8 +330,8 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
 /// Names the operations of the user's model that no client has generated.
 pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<String> {
     let model = workload.own?.model()?;
-    let drawn = meter.by_operation();
-    let drawn: Vec<_> = drawn
+    let used = meter.by_operation();
+    let used: Vec<_> = used
         .iter()
         .filter_map(|it| model.operation(&it.f))
         .collect();
@@ -319,7 +343,7 @@ pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<S
         .filter(|it| it.access != Access::Eventually);
     let names = of_clients.map(|operation| &operation.name);
     let unused = joined(
-        names.filter(|name| drawn.iter().all(|it| it.name != **name)),
+        names.filter(|name| used.iter().all(|it| it.name != **name)),
         "`, `",
     );
     if unused.is_empty() {
@@ -344,26 +368,26 @@ fn late_fault_note(fault: &FaultReport) -> Option<String> {
 }
 
 /// Reports that clients were much slower than the requested `--rate` because they waited for
-/// responses.
+/// responses. Advises more clients, unless that would take more than `clients_max`.
 fn rate_note(
     plan: &Plan,
     load: &PhaseReport,
     by_f: &[ByOperation],
-    useful_clients: f64,
+    clients_max: f64,
 ) -> Option<NoteText> {
     let reached = load.counts.total() as f64 / load.seconds;
     let wait = usual_wait(by_f)?;
     let (clients, rate) = (f64::from(plan.load.concurrency), plan.load.rate);
     // A user who did not choose the rate only needs to know if few operations meet the faults.
     let is_chosen = rate != DEFAULT_RATE && !plan.series.has_drawn_rate();
-    let least = if is_chosen {
+    let acceptable_rate = if is_chosen {
         rate / 2.0
     } else {
         DEFAULT_RATE / 10.0
     };
     // `clients / wait` is the rate that the clients could reach. If that is enough, their wait is
     // not the cause.
-    if reached.max(clients / wait) >= least {
+    if reached.max(clients / wait) >= acceptable_rate {
         return None;
     }
 
@@ -373,7 +397,7 @@ fn rate_note(
         HumanTime::secs(wait)
     );
     let needed = (CLIENTS_HEADROOM * rate * wait).ceil();
-    if needed > useful_clients {
+    if needed > clients_max {
         return Some(NoteText::finding(finding));
     }
     Some(NoteText::with_advice(

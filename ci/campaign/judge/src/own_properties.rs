@@ -21,9 +21,16 @@ use tribunal_workload::Judge;
 
 use super::traces;
 
-/// Returns this checker's result, or `None` if it has nothing to say about this run. Some workloads
-/// have no other checker, because their responses promise nothing. They always get a result, which
-/// is unknown if no property was checked.
+/// Returns this checker's result, or `None` if it has nothing to say about this run:
+///
+/// | the run | result |
+/// |---|---|
+/// | has properties and traces | that of the replay |
+/// | has properties of a user's protocol, but no traces | valid, and lists them as not checked |
+/// | any other | none |
+///
+/// Some workloads have no other checker, because their responses promise nothing. They always get a
+/// result, which is unknown if no property was checked.
 pub async fn check(
     plan: &Plan,
     course: &Course,
@@ -33,17 +40,18 @@ pub async fn check(
     let Some((own, server)) = system.info.own_protocol() else {
         return Ok(None);
     };
-    let is_only_judge = plan.checks.judge == Judge::Properties;
+    let is_only_checker = plan.checks.judge == Judge::Properties;
     let properties = (own.own_properties)();
 
-    // A built-in system's properties are checked only with `--trace`.
-    let is_wanted = !properties.is_empty() && (system.trace || system.info.is_users_protocol());
-    if !is_wanted && !is_only_judge {
+    // A built-in system's properties are mentioned only with `--trace`.
+    let reports_properties =
+        !properties.is_empty() && (system.trace || system.info.is_users_protocol());
+    if !reports_properties && !is_only_checker {
         return Ok(None);
     }
 
-    // The report needs a result, but nothing may be there to check. Then only list the properties.
-    let can_check = is_wanted && system.trace;
+    // Without properties or without traces, the result only says what was not checked.
+    let can_check = !properties.is_empty() && system.trace;
     if !can_check {
         let findings = RunFindings {
             properties,
@@ -51,7 +59,7 @@ pub async fn check(
         };
         return Ok(Some(without_violation(
             &findings,
-            is_only_judge,
+            is_only_checker,
             |_| "the run has no traces",
         )));
     }
@@ -59,8 +67,9 @@ pub async fn check(
     // Some properties must hold after every step, and others only in the end, when faults and
     // requests have stopped. The latter apply only to a run that was healed, recovered and
     // finished.
-    let has_end = course.is_healed() && course.recovered.is_some() && !course.has_ended_early();
-    let which = match has_end {
+    let has_reached_end =
+        course.is_healed() && course.recovered.is_some() && !course.has_ended_early();
+    let which = match has_reached_end {
         true => RunProperties::All,
         false => RunProperties::OfSteps,
     };
@@ -71,10 +80,10 @@ pub async fn check(
         Err(error) => return Ok(Some(gave_up(error.to_string()))),
     };
 
-    // A property for the end only has to come true once. After the heal, the run has waited for
-    // that, and `has_met_ends` says that it saw it. To save time, this replay evaluates the
-    // properties in only some states, and may have skipped that one. So drop a violation at the
-    // end, which is one without a step.
+    // A property for the end only has to come true once. To save time, the replay evaluates such
+    // properties in only some states, and may have skipped the right one. But the run itself has
+    // waited for them after the heal, and `has_met_ends` says that they all came true. In that
+    // case, drop a violation at the end, which is one without a step.
     findings
         .violation
         .take_if(|it| it.step.is_none() && course.has_met_ends);
@@ -85,8 +94,8 @@ pub async fn check(
         None if !findings.is_complete => {
             gave_up("the traces of the nodes do not fit together".to_owned())
         }
-        None => without_violation(&findings, is_only_judge, |property| {
-            match property.is_of_end() && !has_end {
+        None => without_violation(&findings, is_only_checker, |property| {
+            match property.is_of_end() && !has_reached_end {
                 true => "the run did not come to its end",
                 false => "its condition was never met",
             }
@@ -103,9 +112,11 @@ fn gave_up(why: String) -> Check {
     )
 }
 
+/// Returns the result that lists the checked and the unchecked properties. `why_untested` gives the
+/// reason for a property that a run could check, but this one did not.
 fn without_violation(
     findings: &RunFindings,
-    is_only_judge: bool,
+    is_only_checker: bool,
     why_untested: impl Fn(&ObservedProperty) -> &'static str,
 ) -> Check {
     // `set_aside` is the reason why a property cannot be checked on a run.
@@ -126,7 +137,7 @@ fn without_violation(
     }
 
     let about = parts.join("; ");
-    if checked.is_empty() && is_only_judge {
+    if checked.is_empty() && is_only_checker {
         let why = "no response promises anything, and no property of the protocol was checked";
         return Check::unknown(PROPERTIES, about, FailureKind::NothingToCheck.because(why));
     }
@@ -143,8 +154,10 @@ fn describe_steps(findings: &RunFindings) -> String {
     // Some protocols run a fresh, independent instance for each key.
     if findings.instances > 0 {
         text += &format!(" of {}", plural(findings.instances, "instance"));
-        let has_end = |it: &ObservedProperty| it.is_of_end() && it.is_tested;
-        if findings.checked_ends < findings.instances && findings.properties.iter().any(has_end) {
+        let is_tested_at_end = |it: &ObservedProperty| it.is_of_end() && it.is_tested;
+        if findings.checked_ends < findings.instances
+            && findings.properties.iter().any(is_tested_at_end)
+        {
             text += &format!(", and at the end of {}", findings.checked_ends);
         }
     }

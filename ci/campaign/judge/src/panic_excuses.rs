@@ -1,8 +1,14 @@
 //! Finds the parts of a node's log in which a panic is excused.
 //!
-//! A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
+//! A panic in a log normally makes a run invalid. But a node may rightly give up:
+//!
+//! - during a fault that makes its calls fail, such as a disk error;
+//! - over a file that a fault has damaged;
+//! - around an exit after which its manifest asks for a restart.
+//!
 //! Such a cause excuses only the panics during its own time. Once the cause is gone, the node must
-//! serve again like any other.
+//! serve again like any other. `excused_times` finds these times, and `excused_parts` converts them
+//! to ranges of bytes in the log.
 
 use std::ops::Range;
 use std::path::Path;
@@ -70,12 +76,17 @@ fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> 
     merge_ranges(parts)
 }
 
-/// Returns the periods in which a node may panic. A node has as long to give up as it has to
-/// recover.
+/// Returns the periods in which a node may panic. The panic may come some time after its cause, so
+/// each period has a margin, `grace`. That is the run's time limit for recovering from a fault.
 fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> Vec<Range<Instant>> {
     let (origin, grace) = (record.timeline.origin, plan.recovery_limit());
     let mut times = Vec::new();
-    for fault in record.course.faults.iter().filter(|it| may_end(it, node)) {
+    for fault in record
+        .course
+        .faults
+        .iter()
+        .filter(|it| gives_reason_to_exit(it, node))
+    {
         let window = fault_window(fault);
         let healed = origin.checked_add(window.end).unwrap_or(now);
         times.push(origin + window.start..healed + grace);
@@ -92,7 +103,8 @@ fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> V
 
 /// Returns whether a fault gave this node a reason to exit: failing calls, or a damaged file that
 /// it refused.
-fn may_end(fault: &FaultReport, node: Node) -> bool {
+fn gives_reason_to_exit(fault: &FaultReport, node: Node) -> bool {
+    // `ExitEffect::Maybe` marks the kinds that take a resource away, over which some programs exit.
     let has_failing_calls = fault.fault.info().ends == ExitEffect::Maybe && may_have_hit(fault);
     fault.targets.contains(&node_name(node))
         // `PUT_BACK` records that the node refused its damaged file, and got the original back.
@@ -103,9 +115,9 @@ fn may_end(fault: &FaultReport, node: Node) -> bool {
 pub fn may_have_hit(fault: &FaultReport) -> bool {
     match fault.outcome {
         Outcome::Skipped => false,
-        // Tribunal sees each call that a disk fails and each file that it damages. A fault with the
-        // scope `Files` limits the files that a node can open, and Tribunal does not see those
-        // failures.
+        // Tribunal sees each call that a disk fails and each file that it damages, so `effective`
+        // is reliable for those. A fault with the scope `Files` limits the number of open files.
+        // Tribunal does not see the calls that then fail, so it may always have hit one.
         Outcome::Installed => fault.effective || fault.fault.info().strikes == FaultScope::Files,
         Outcome::Indeterminate => true,
     }

@@ -6,9 +6,12 @@
 //! | `Order` | linearizability | ask the live check, which follows the history event by event |
 //! | `Converging` | CRDTs | nothing |
 //! | `Drained`, `Delivered` | queues | run the checker, but ignore a lost element |
-//! | `OffsetLog` | logs | run the checker; a lost message may only be behind |
-//! | `Weaker` | weaker models of registers | run the checker; a lost write may only be behind |
+//! | `OffsetLog` | logs | run the checker; for a missing message, report `Behind` |
+//! | `Weaker` | weaker register models | run the checker; for a missing write, report `Behind` |
 //! | any other | | run the checker |
+//!
+//! `Behind` means that the data may still arrive. The run then reads those keys again, until they
+//! have their writes or a limit passes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -29,10 +32,12 @@ use crate::key_index::KeyIndex;
 /// of the run.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The time from which a check is slow. A bank or a queue keeps its keys, so its check grows with
-/// the run. Slow checks are spaced out by `SLOW_CHECK_BACKOFF`, so that they take a fifth of the
-/// time.
+/// The time from which a check is slow. A bank or a queue uses the same keys in every round, so its
+/// check grows with the run.
 const SLOW_CHECK: Duration = Duration::from_millis(300);
+
+/// After a slow check, rounds go unchecked for this many times its duration. Checks then take at
+/// most a fifth of the time.
 const SLOW_CHECK_BACKOFF: u32 = 4;
 
 /// The name of a loss in the counterexamples of logs and queues.
@@ -41,9 +46,9 @@ const LOST: &str = "lost";
 pub struct RoundChecker {
     checker: Checker,
     limits: Limits,
+    /// Finds the events of each key in the growing history file.
     index: KeyIndex,
-    /// The earliest time for the next check. `None` before the first check, which also covers the
-    /// many operations from the burst of contention before the load.
+    /// The earliest time for the next check. `None` before the first check.
     next_check: Option<Instant>,
 }
 
@@ -76,34 +81,32 @@ impl RoundChecker {
 
     fn check_if_due(&mut self) -> RoundFinding {
         let began = Instant::now();
-        if Some(began) < self.next_check {
+        if self.next_check.is_some_and(|due| began < due) {
             return RoundFinding::Nothing;
         }
         let finding = self.check_new_keys().unwrap_or(RoundFinding::Nothing);
 
         let mut pause = Duration::ZERO;
-        // Do not back off after the first check, which is slow only because it covers the
-        // contention.
-        if finding == RoundFinding::Nothing
-            && began.elapsed() >= SLOW_CHECK
-            && self.next_check.is_some()
-        {
+        // Do not back off after the first check. That also covers the burst of contention before
+        // the load, so its time says nothing about later checks.
+        let is_first_check = self.next_check.is_none();
+        if finding == RoundFinding::Nothing && began.elapsed() >= SLOW_CHECK && !is_first_check {
             pause = SLOW_CHECK_BACKOFF * began.elapsed();
         }
         self.next_check = Some(Instant::now() + pause);
         finding
     }
 
+    /// Runs the checker on the keys that have had operations since the previous check.
     fn check_new_keys(&mut self) -> anyhow::Result<RoundFinding> {
         let keys = self.index.update()?;
-        // `false` leaves the faults out of the history. Only a diagnosis needs them.
-        let history = self.index.history_of(&keys, false)?;
+        // Only a diagnosis needs the faults.
+        let with_faults = false;
+        let history = self.index.history_of(&keys, with_faults)?;
         let judged =
             self.checker
                 .judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, self.limits.clone())?;
 
-        // `Behind` makes the run read these keys again, until they have their writes or a limit
-        // passes.
         Ok(match self.checker {
             // A queue may deliver the element again, and only draining it would tell.
             Checker::Drained | Checker::Delivered(_) if is_loss(&judged) => RoundFinding::Nothing,
@@ -124,13 +127,16 @@ impl RoundChecker {
         })
     }
 
-    /// Diagnoses the refuted registers that this round touched, to tell stale reads from worse
-    /// violations. After mere stale reads, the rounds go on, to look for lost writes. With any
-    /// other severity, the run first reads the keys again, and then ends only if it is `Worse`.
+    /// Finds the severity of the violations in the refuted registers that this round touched. That
+    /// decides whether the run ends early:
+    ///
+    /// - `StaleReads`: the rounds go on, to look for something worse.
+    /// - `Worse`, such as a lost write, or `Unclear`: the run reads the keys again, and repeats
+    ///   this check. It ends if the severity is then `Worse`.
     fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
         let keys = &self.index.update()? & refuted;
-        // `true` includes the faults, for the diagnosis.
-        let history = self.index.history_of(&keys, true)?;
+        let with_faults = true;
+        let history = self.index.history_of(&keys, with_faults)?;
         let judged =
             self.checker
                 .judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, self.limits.clone())?;

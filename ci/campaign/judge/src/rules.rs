@@ -1,12 +1,19 @@
-//! Holds the one table that turns a checker's observation into a verdict.
+//! Gives each checker of a run its final verdict, from one table of rules. A test generates the
+//! manual's tables from this one.
 //!
-//! The first rule that fits decides. If it says invalid, the first of its excuses that holds makes
-//! the verdict unknown, and the evidence stays. A test generates the manual's tables from this one.
+//! A checker's result is a `Check`. A violation in it may not be the system's fault: an outage
+//! proves nothing if the harness failed to heal a partition. So `Case::decide` finds the first rule
+//! in `RULES` that fits the result, and tries the rule's *excuses* in order. The first that holds
+//! turns invalid into unknown. The counterexample stays in the report.
 //!
-//! The excuses are: a fault stayed in place (`NotHealed`), the system served again once the clients
-//! stopped (`CameBack`), a node may need an operator (`Damage`, `Reconfigured`), the host was too
-//! busy (`Overload`), the clients also fail on a fresh system without faults (`Control`), and the
-//! system does not claim to survive a fault (`Contract`).
+//! | excuse | holds if |
+//! |---|---|
+//! | `NotHealed` | a fault stayed in place |
+//! | `CameBack` | the system served again once the clients stopped |
+//! | `Damage`, `Reconfigured` | a node may need an operator, after damage or a change of members |
+//! | `Overload` | the host was too busy |
+//! | `Control` | the clients also fail on a fresh system without faults |
+//! | `Contract` | the system does not claim to survive an injected fault |
 
 mod excuses;
 
@@ -31,40 +38,45 @@ pub struct Rule {
     pub seen: &'static str,
     pub verdict: Conclusion,
     pub excuses: &'static [Excuse],
-    fits: Finding,
+    pattern: Pattern,
 }
 
-/// The pattern of observations that a rule applies to.
-enum Finding {
+/// The results of checkers that a rule applies to.
+enum Pattern {
+    /// A result of the liveness checker, in a run with this kind of outage.
     Outage(Outage),
     /// A counterexample from one of these checkers.
     EvidenceOf(&'static [&'static str]),
+    /// A counterexample from any checker.
     AnyEvidence,
-    /// A reason why a checker cannot decide, if the function accepts its kind.
-    Doubt(fn(&FailureKind) -> bool),
+    /// A result whose `FailureKind` the function accepts. The kind says why the checker could not
+    /// decide.
+    Undecided(fn(&FailureKind) -> bool),
 }
 
-const fn invalid(seen: &'static str, fits: Finding, excuses: &'static [Excuse]) -> Rule {
+const fn invalid(seen: &'static str, pattern: Pattern, excuses: &'static [Excuse]) -> Rule {
     Rule {
         seen,
         verdict: Conclusion::Invalid,
         excuses,
-        fits,
+        pattern,
     }
 }
 
-const fn unknown(seen: &'static str, fits: Finding) -> Rule {
+const fn unknown(seen: &'static str, pattern: Pattern) -> Rule {
     Rule {
         seen,
         verdict: Conclusion::Unknown,
         excuses: &[],
-        fits,
+        pattern,
     }
 }
 
-macro_rules! doubt {
+/// Builds a `Pattern::Undecided` from a list of `FailureKind`s, as in `undecided!(Flood |
+/// Backlog)`.
+macro_rules! undecided {
     ($kinds:pat) => {
-        Finding::Doubt(|kind| {
+        Pattern::Undecided(|kind| {
             use FailureKind::*;
             matches!(kind, $kinds)
         })
@@ -75,134 +87,134 @@ pub const RULES: &[Rule] = &[
     // The system did not serve.
     invalid(
         "the remaining nodes do not serve while a minority is down",
-        Finding::Outage(Outage::WithoutMinority),
+        Pattern::Outage(Outage::WithoutMinority),
         &[NotHealed, Overload, Control, Contract],
     ),
     invalid(
         "a restarted node hangs: it is not ready, and it makes no progress",
-        Finding::Outage(Outage::HungNode),
+        Pattern::Outage(Outage::HungNode),
         &[Damage, Reconfigured, Overload, Contract],
     ),
     invalid(
         "a node is not ready after the last heal, or it keeps exiting",
-        Finding::Outage(Outage::UnreadyNode),
+        Pattern::Outage(Outage::UnreadyNode),
         &[NotHealed, Overload, Contract],
     ),
     invalid(
         "the whole cluster is down for longer than the recovery limit",
-        Finding::Outage(Outage::Total),
+        Pattern::Outage(Outage::Total),
         &[NotHealed, CameBack, Damage, Overload, Control, Contract],
     ),
     invalid(
         "reads fail at one node for longer than the recovery limit",
-        Finding::Outage(Outage::ReadsAtNode),
+        Pattern::Outage(Outage::ReadsAtNode),
         &[NotHealed, Damage, Overload, Control, Contract],
     ),
     invalid(
         "writes, or one operation such as `cas`, fail for longer than the recovery limit",
-        Finding::Outage(Outage::Operation),
+        Pattern::Outage(Outage::Operation),
         &[NotHealed, Damage, Reconfigured, Overload, Control, Contract],
     ),
     unknown(
         "one operation fails for longer than the recovery limit, but it is one of your own operations, or it often failed before the first fault",
-        Finding::Outage(Outage::DoubtfulOperation),
+        Pattern::Outage(Outage::DoubtfulOperation),
     ),
-    // The system did something wrong. A property "of the end" must hold once faults and requests
-    // have stopped.
+    // The system did something wrong.
     invalid(
         "your test command fails or times out",
-        Finding::EvidenceOf(&[TESTS]),
+        Pattern::EvidenceOf(&[TESTS]),
         &[Overload, Control, Contract],
     ),
     invalid(
         "the output of a scenario's command does not match its `expect`",
-        Finding::EvidenceOf(&[EXPECT]),
+        Pattern::EvidenceOf(&[EXPECT]),
         &[Overload, Contract],
     ),
     invalid(
         "a node exits or panics unexpectedly",
-        Finding::EvidenceOf(&["crash"]),
+        Pattern::EvidenceOf(&["crash"]),
         &[Contract],
     ),
     invalid(
         "a node logs a forbidden line, an assertion fails, or two log lines contradict each other",
-        Finding::EvidenceOf(&[LOG, ASSERTIONS, INVARIANTS]),
+        Pattern::EvidenceOf(&[LOG, ASSERTIONS, INVARIANTS]),
         &[Contract],
     ),
     invalid(
         "a node's trace differs from the steps of its state machine",
-        Finding::EvidenceOf(&["trace"]),
+        Pattern::EvidenceOf(&["trace"]),
         &[Contract],
     ),
+    // A property "of the end" must hold once faults and requests have stopped.
     invalid(
         "the traces violate one of your protocol's properties, or one of the end does not come true",
-        Finding::EvidenceOf(&[PROPERTIES]),
+        Pattern::EvidenceOf(&[PROPERTIES]),
         &[Overload, Contract],
     ),
     invalid(
         "your own checker rejects the history",
-        Finding::EvidenceOf(&[OWN_CHECK]),
+        Pattern::EvidenceOf(&[OWN_CHECK]),
         &[Contract],
     ),
     invalid(
         "replicas hold different data, or a replica does not catch up after the last heal",
-        Finding::EvidenceOf(&[DIGEST]),
+        Pattern::EvidenceOf(&[DIGEST]),
         &[Overload, Contract],
     ),
     invalid(
         "a transaction stays open, a failure detector is wrong, or fewer operations succeed than `--availability` requires",
-        Finding::EvidenceOf(&["termination", "detection", "availability"]),
+        Pattern::EvidenceOf(&["termination", "detection", "availability"]),
         &[Overload, Contract],
     ),
     invalid(
         "the workload's checker finds a violation in the history",
-        Finding::AnyEvidence,
+        Pattern::AnyEvidence,
         &[Overload, Contract],
     ),
     // The run cannot decide.
     unknown(
         "a checker runs out of time or memory, has nothing to check, or disagrees with the live check",
-        doubt!(CheckerGaveUp | NothingToCheck | CheckerContradiction),
+        undecided!(CheckerGaveUp | NothingToCheck | CheckerContradiction),
     ),
     unknown(
         "Tribunal cannot read a driver's response, a log, or the output of an Antithesis SDK",
-        doubt!(UnreadableAnswer | UnreadOutput),
+        undecided!(UnreadableAnswer | UnreadOutput),
     ),
     unknown(
         "another program or the kernel kills a node, a container exits with 0 after a fault, or a log line may only quote a panic",
-        doubt!(KilledFromOutside | NodeEnded(_) | NodePanicked),
+        undecided!(KilledFromOutside | NodeEnded(_) | NodePanicked),
     ),
     unknown(
         "replicas cannot be compared, or a node does not report its open transactions",
-        doubt!(ReplicasApart | NoAnswer),
+        undecided!(ReplicasApart | NoAnswer),
     ),
     unknown(
         "a lagging replica does not gain on the others during the step `await catch-up`",
-        doubt!(ReplicaBehind),
+        undecided!(ReplicaBehind),
     ),
     unknown(
         "the cluster never serves, its nodes flood each other with messages, or the run is interrupted",
-        doubt!(NeverServed | Flood | Interrupted),
+        undecided!(NeverServed | Flood | Interrupted),
     ),
     unknown(
         "a fault cannot be healed, or the system misses a check after a round and no later check confirms a violation",
-        doubt!(FailureKind::NotHealed | NoRecovery),
+        undecided!(FailureKind::NotHealed | NoRecovery),
     ),
     unknown(
         "the final reads do not finish, an acknowledged write is never read, or a backlog of work is still shrinking",
-        doubt!(UnfinishedFinalReads | UnreadWrites | Backlog),
+        undecided!(UnfinishedFinalReads | UnreadWrites | Backlog),
     ),
     unknown(
         "a required step of a scenario is not reached, or a kind of fault or operation never takes effect",
-        doubt!(UnreachedStep | FaultWithoutEffect(_) | OperationWithoutEffect(_)),
+        undecided!(UnreachedStep | FaultWithoutEffect(_) | OperationWithoutEffect(_)),
     ),
     unknown(
         "no operation succeeds during any fault, a node returns only errors, or the cluster is down most of the time",
-        doubt!(NoSuccessUnderFaults | NodeOnlyFails | LongDowntime | UnexplainedOutage),
+        undecided!(NoSuccessUnderFaults | NodeOnlyFails | LongDowntime | UnexplainedOutage),
     ),
     unknown(
         "your test command contacts no node, has no result during any fault, or has no result after the last heal",
-        doubt!(NoContact | NoTestUnderFaults | NoTestAfterHeal),
+        undecided!(NoContact | NoTestUnderFaults | NoTestAfterHeal),
     ),
 ];
 
@@ -225,17 +237,19 @@ impl<'a> Case<'a> {
 
     /// Gives one checker's result its final verdict.
     pub fn decide(&self, check: Check) -> Check {
-        let Some(rule) = RULES.iter().find(|it| self.fits(&it.fits, &check)) else {
-            // Only a valid check should fit no rule. An unknown verdict would stay unknown, but the
-            // manual would not list it.
+        let Some(rule) = RULES.iter().find(|it| self.fits(&it.pattern, &check)) else {
+            // The verdict stays as it is. Only a valid result should get here, because the manual
+            // lists the rules as all causes of other verdicts.
             #[cfg(test)]
             assert_eq!(check.verdict, Conclusion::Valid, "no rule fits {check:?}");
             return check;
         };
 
-        // Verdicts sort as valid, unknown, invalid. Only the rule for `DoubtfulOperation` is milder
-        // than the result that it fits.
-        let doubt = if rule.verdict < check.verdict {
+        // Verdicts sort as valid, unknown, invalid. Only the rule for `DoubtfulOperation` lowers a
+        // verdict by itself. It has no excuse that could supply the reason, so that is written
+        // here.
+        let rule_lowers_verdict = rule.verdict < check.verdict;
+        let reason_for_unknown = if rule_lowers_verdict {
             let why = format!(
                 "{}. A correct system may fail that operation too",
                 check.finding()
@@ -244,11 +258,11 @@ impl<'a> Case<'a> {
         } else {
             rule.excuses.iter().find_map(|it| it.apply(&check, self))
         };
-        match doubt {
+        match reason_for_unknown {
             Some(Failure { kind, text }) => Check {
                 verdict: Conclusion::Unknown,
-                // Keep the headline if the excuse is a fault outside the contract, because reports
-                // of such a run show the violation too.
+                // `says` is the violation in one sentence. Keep it only for the excuse `Contract`,
+                // because reports of such a run show the violation too.
                 says: if kind == FailureKind::BeyondContract {
                     check.says
                 } else {
@@ -265,16 +279,16 @@ impl<'a> Case<'a> {
         }
     }
 
-    fn fits(&self, finding: &Finding, check: &Check) -> bool {
+    fn fits(&self, pattern: &Pattern, check: &Check) -> bool {
         let has_evidence = check.verdict == Conclusion::Invalid;
-        match finding {
-            Finding::Outage(outage) => {
+        match pattern {
+            Pattern::Outage(outage) => {
                 check.checker == LIVENESS
                     && Outage::of(self.plan, &self.record.course) == Some(*outage)
             }
-            Finding::EvidenceOf(checkers) => has_evidence && checkers.contains(&check.checker),
-            Finding::AnyEvidence => has_evidence,
-            Finding::Doubt(is_kind) => check.kind.as_ref().is_some_and(is_kind),
+            Pattern::EvidenceOf(checkers) => has_evidence && checkers.contains(&check.checker),
+            Pattern::AnyEvidence => has_evidence,
+            Pattern::Undecided(is_kind) => check.kind.as_ref().is_some_and(is_kind),
         }
     }
 }

@@ -1,8 +1,12 @@
-//! Finds the rounds that may have caused a violation: those since its keys were last read back
-//! right.
+//! Finds the round that probably caused a violation. The report names that round, and `replay`
+//! tries it first. The caller takes two steps, with the run's record, its `Course`:
 //!
-//! If that leaves several rounds, the ranking of their faults chooses, which is a lead and no
-//! proof. The report then calls its choice a guess.
+//! 1. `fit_to_rounds` narrows the *trail*, the period in which the cause is sought. If a key was
+//!    read back right after round 4, and is wrong in round 7, only the rounds 5 to 7 remain.
+//! 2. The caller ranks the faults in the trail, by how likely each is the cause. From those
+//!    *leads*, `find_failed_round` picks one round, and lists further suspects.
+//!
+//! The ranking is no proof. If several rounds remain, the report calls its choice a guess.
 
 use std::time::Duration;
 
@@ -20,47 +24,51 @@ use super::circumstances;
 /// close in time.
 const LIKELY_FAULTS: usize = 3;
 
-/// Narrows a trail, the period in which the cause is sought, to the time since its `keys` were
-/// right or since the system last worked. A trail without any fault is widened to its whole round.
+/// Narrows a trail to the time since the system was last seen to be right. `keys` are the keys that
+/// were wrong, if the violation has any. If the trail then has no fault, it is widened instead, to
+/// the start of the violation's round.
 pub fn fit_to_rounds(
     trail: &mut Trail,
     keys: Option<&[Value]>,
     course: &Course,
     faults: &[TimedFault],
 ) {
-    let wrong = Duration::from_nanos(trail.wrong_from());
+    let wrong_at = Duration::from_nanos(trail.wrong_from());
     // A lapse is a kind of operation that failed for longer than the recovery limit. It has no
     // keys, so go back to the last recovery.
-    let right = match keys {
-        // `None` sorts first, so a key that was never read back leaves the trail as it is.
+    let last_right_at = match keys {
+        // Take the earliest time over all keys. `None` sorts first, so a key that was never read
+        // back leaves the trail as it is.
         Some(keys) => keys
             .iter()
-            .map(|it| last_read_back(it, wrong, course))
+            .map(|it| last_read_back(it, wrong_at, course))
             .min()
             .flatten(),
-        None if course.lapse().is_some() && course.last_recovery <= wrong => {
+        None if course.lapse().is_some() && course.last_recovery <= wrong_at => {
             Some(course.last_recovery)
         }
         None => None,
     };
-    if let Some(at) = right {
+    if let Some(at) = last_right_at {
         trail.clear_until(at.as_nanos() as u64);
     }
 
-    let mut starts = course
+    let mut round_starts = course
         .rounds
         .iter()
         .map(|it| Duration::from_millis(it.from_ms));
-    if let Some(start) = starts.rfind(|it| *it <= wrong)
+    if let Some(round_start) = round_starts.rfind(|it| *it <= wrong_at)
         && trail.rank(faults.to_vec()).is_empty()
     {
         // No fault is left. `clear_until` sets the time before which faults are ruled out, so 0
         // lets them all count again. It never moves the trail's window back, so do that here.
         trail.clear_until(0);
-        trail.window.start = trail.window.start.min(start.as_nanos() as u64);
+        trail.window.start = trail.window.start.min(round_start.as_nanos() as u64);
     }
 }
 
+/// Returns the start of the last check between rounds that read this key back, and ended by
+/// `before`.
 fn last_read_back(key: &Value, before: Duration, course: &Course) -> Option<Duration> {
     let last = course
         .read_backs
@@ -71,8 +79,8 @@ fn last_read_back(key: &Value, before: Duration, course: &Course) -> Option<Dura
 
 /// Returns the round to blame, with the other suspects. `None` if the violation has no time, or
 /// came before the first round. `leads` has the period around the violation, and the faults in it,
-/// ranked. If the violation `is_in_history`, that period begins with the first operation of its
-/// counterexample.
+/// ranked. `is_in_history` is true if the violation is a wrong response, rather than an outage or a
+/// crash. That period then begins with the first operation of its counterexample.
 pub fn find_failed_round(
     course: &Course,
     leads: Option<&Circumstances>,
@@ -82,10 +90,13 @@ pub fn find_failed_round(
     let round_at = |ms: u64| rounds.iter().rposition(|it| it.from_ms <= ms);
     let round_of = |id: u64| rounds.iter().position(|it| it.faults.contains(&id));
 
-    // Find the time of the violation. That is when its evidence was complete, or when a breakdown
-    // began, whichever is earlier. A breakdown is a system that did not work after a round, which
-    // later phases only confirm. Without either, take the time at which a check during the load
-    // first saw any violation.
+    // The time of the violation is the earlier of these two:
+    //
+    // - The time at which its evidence was complete.
+    // - The beginning of a *breakdown*: the system did not work after a round. Later phases only
+    //   confirm that.
+    //
+    // Without either, take the time at which a check during the load first saw any violation.
     let proven_ms = leads.map(|it| it.until_ms.max(0) as u64);
     let first_seen_ms = course.violation_seen.map(|at| at.as_millis() as u64);
     let earliest_ms = [proven_ms, final_breakdown_ms(course)]
@@ -169,10 +180,9 @@ fn fault_after_round<'a>(
     until_ms: u64,
 ) -> Option<&'a FaultReport> {
     let fault = fault_before(&course.faults, Duration::from_millis(until_ms))?;
-    if fault.id < round.faults.end {
-        return None;
-    }
-    Some(fault)
+    // `round.faults` is the range of the ids of the round's own faults.
+    let is_after_round = fault.id >= round.faults.end;
+    is_after_round.then_some(fault)
 }
 
 #[cfg(test)]

@@ -2,7 +2,15 @@
 //! is a `Check`, which is one line of that report.
 //!
 //! The *history* has the clients' operations. The *record* has everything else that happened, and
-//! its `course` has the outcome of each phase.
+//! its `course` has the outcome of each phase. `judge_run` has four steps:
+//!
+//! 1. `check_history` runs the workload's checker, such as that for linearizability.
+//! 2. `check_record` runs the checkers of everything else, such as liveness and crashed nodes.
+//! 3. `Case::decide` turns a violation into unknown if it may not be the system's fault. An outage
+//!    proves nothing, for example, if the harness failed to heal a partition.
+//! 4. The report gets its summary, and hints at the cause. This step changes no verdict.
+//!
+//! The order of the checks matters, because the first gives the report its headline.
 
 use tribunal_checker::Checker;
 
@@ -63,18 +71,21 @@ pub async fn judge_run(
     } = checked.map_err(|error| with_kept_history(error, plan, folder))?;
     checks.extend(check_record(plan, record, folder).await?);
     checks.extend(live::check_early_end(&record.course, &checks));
-    // The first check gives the headline. A broken invariant goes ahead of mere stale reads.
+    // If the history shows only stale reads, a broken invariant such as two leaders explains them.
+    // Move that check to the front.
     invariants::rank(&mut checks);
 
-    // Deciding by the table in `rules.rs` is the only step that can change a verdict. The later
-    // steps only add words, such as the *leads*: faults and log lines that may point to the cause.
     let case = Case::new(plan, record);
     let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
+
+    // The rest only adds words, beginning with advice on the limits that the run has hit.
     limits::name_limits(&mut checks, plan, &record.course);
 
     let kinds_beyond_contract = case.unpromised;
     let mut report = summary::summarize(plan, record, live, folder, checks, kinds_beyond_contract);
     report.notes.extend(node_ends::trace_notes(&report, folder));
+    // *Leads* are faults and log lines that may point to the cause. *Edges* are the connections
+    // between services.
     let edges = NodeEdges::of(&plan.system.info, record);
     leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
     Ok(Judgement { report, refutation })
@@ -94,7 +105,8 @@ async fn check_history(
             vec![check_detection(plan.system.nodes, record, folder)?],
             None,
         ),
-        // The user's checker follows below, and `check_record` has the other two.
+        // These workloads have no built-in checker. The user's checker (`OwnCheck`) runs below.
+        // `check_record` checks the user's tests and a protocol's properties.
         Judge::OwnCheck | Judge::Tests | Judge::Properties => (Vec::new(), None),
     };
 
@@ -126,14 +138,16 @@ async fn check_consistency(
         services: &services,
     };
 
-    // Durability is judged by the final reads. `unanswered` is set once those have taken place,
-    // even if its list is empty.
-    let needs_durability = plan.checks.has_weaker_model() && record.course.unanswered.is_some();
+    // Durability is judged by the final reads. `unanswered` lists the nodes that missed those, and
+    // is `None` if the run did not get that far.
+    let has_final_reads = record.course.unanswered.is_some();
+    let needs_durability = plan.checks.has_weaker_model() && has_final_reads;
     let HistoryChecks {
         mut consistency,
         durability,
         refutation,
     } = history::check(checker, plan, folder, roles, needs_durability).await?;
+    // `says` is the description of a violation.
     if let (Some(says), Some(refutation)) = (&mut consistency.says, &refutation) {
         says.extend(describe_version(
             &record.nodes.versions,
@@ -150,12 +164,14 @@ async fn check_consistency(
 
     // Lost data is the worse finding, so it comes first.
     let mut checks = Vec::from_iter(durability.into_iter().chain([consistency]));
-    // The run may have repeated its final reads until a limit. A node that was only slow then looks
-    // as if it had lost data, which an overloaded host may excuse. So note that wait in the check
-    // that finds lost data. Under a weaker model that is durability, and otherwise the model's own
-    // check.
-    let finds_lost_data = checks[0].checker == DURABILITY || !plan.checks.has_weaker_model();
-    if finds_lost_data {
+
+    // The run repeats its final reads only until a time limit. A node that was merely slow then
+    // looks as if it had lost data. So note that wait in the check that would report the loss, and
+    // `Case::decide` can excuse it if the host was overloaded. Under a weaker model, only the check
+    // of durability reports lost data. Otherwise the check of consistency does.
+    let first_reports_lost_data =
+        checks[0].checker == DURABILITY || !plan.checks.has_weaker_model();
+    if first_reports_lost_data {
         overload::note_wait_for_reads(&mut checks[0], &record.course);
     }
     Ok((checks, refutation))
@@ -197,11 +213,11 @@ async fn check_record(
 /// Checks a system whose nodes are failure detectors, by comparing their suspicions with the
 /// faults.
 fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow::Result<Check> {
-    // In the end, no node may be suspected. Demand that only if the heal was complete. Its time is
-    // 0 if the run never got there.
+    // After the final heal, no node may stay suspected. Demand that only if the heal was complete.
     let course = &record.course;
     let healed_ns = course.healing.healed_ns;
-    let is_healed = course.is_healed() && !course.interrupted && healed_ns > 0;
+    let has_reached_heal = healed_ns > 0;
+    let is_healed = course.is_healed() && !course.interrupted && has_reached_heal;
 
     let facts = detection::DetectionRun {
         nodes,
@@ -212,14 +228,16 @@ fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow:
     detection::check(&facts, folder)
 }
 
-/// Returns the check of a run that lost a response, which may have been a wrong one.
+/// Returns an unknown result for a run in which a response could not be read. That response is
+/// missing from the history, and may have been the one that shows a violation.
 fn check_unreadable_answer(why: String) -> Check {
     let reason = FailureKind::UnreadableAnswer.because(why);
     Check::unknown("answers", "a response is missing from the history", reason)
 }
 
-/// Adds to an error of the user's model or checker the command that checks the history once it is
-/// corrected.
+/// Adds advice to an error in the user's own model or checker. The user need not repeat the run:
+/// after correcting the program, they can check the kept history with `verify`. Any other error
+/// stays as it is.
 fn with_kept_history(error: anyhow::Error, plan: &Plan, folder: &RunFolder) -> anyhow::Error {
     let Some(programs) = plan.load.workload.own else {
         return error;

@@ -11,6 +11,9 @@
 //!
 //! So the system is `kv/system.toml` below the root. A replay of that file from within the clone
 //! `/b` tests `/b/kv/system.toml`, even if the file itself is in a folder for downloads.
+//!
+//! `make_relative` writes the paths, and `resolve` reads them. In both, `folder` is the folder of
+//! the campaign file, and `current` is the working folder.
 
 use std::path::{Path, PathBuf};
 
@@ -31,22 +34,27 @@ const GIT_FOLDER: &str = ".git";
 #[serde(rename_all = "kebab-case", default)]
 pub(crate) struct CampaignPaths {
     checkout: Option<PathBuf>,
+    // The name in the system's manifest, which tells it from another project's at the same path.
     system_name: Option<String>,
+    // The name of a system, or the path of its file.
     pub system: Option<String>,
+    // The folder in which the test and the commands of scenarios run.
     pub test_directory: Option<PathBuf>,
+    // The user's test command, word by word.
     test: Vec<String>,
     scenario: Vec<ScenarioTable>,
 }
 
 impl UserOptions {
-    /// Makes absolute paths relative to the folder of a file. `current` is the working folder.
+    /// Makes absolute paths relative to the folder of a campaign file, and sets `checkout` if any
+    /// of them is inside the project.
     pub(crate) fn make_relative(&mut self, folder: &Path, current: &Path) {
         let root = git_root(current).unwrap_or(current);
         let checkout = relative(root, folder);
 
         let system = self.system.as_deref().filter(|it| Manifest::is_file(it));
         let paths = [system.map(PathBuf::from), self.test_directory.clone()];
-        let has_checkout = paths.iter().flatten().any(|it| it.starts_with(root));
+        let has_path_in_project = paths.iter().flatten().any(|it| it.starts_with(root));
         // Spell a path inside the project through `checkout`, so that `resolve` can swap the root.
         let [system, tests] = paths.map(|path| {
             path.map(|path| match path.strip_prefix(root) {
@@ -57,7 +65,7 @@ impl UserOptions {
 
         self.system = system.map(into_text).or(self.system.take());
         self.test_directory = tests;
-        self.checkout = has_checkout.then_some(checkout);
+        self.checkout = has_path_in_project.then_some(checkout);
     }
 
     /// Looks in the working folder for the paths of a recorded run that do not exist, such as the
@@ -65,7 +73,7 @@ impl UserOptions {
     pub(crate) fn relocate_missing(&mut self, current: &Path) {
         if let Some(system) = self.system.as_mut().filter(|it| Manifest::is_file(it))
             && let Some(found) = find_by_ending(Path::new(system), current)
-            && is_system(&found, &self.system_name)
+            && is_expected_system(&found, &self.system_name)
         {
             *system = into_text(found);
         }
@@ -91,7 +99,8 @@ impl SystemPlan {
 }
 
 impl CampaignPaths {
-    /// Resolves the paths of a file in this folder.
+    /// Resolves the paths of a campaign file. A path that begins with `checkout` is put below the
+    /// root that `find_checkout` picks. Any other path is relative to the file.
     pub fn resolve(mut self, folder: &Path, current: &Path) -> CampaignPaths {
         let root = self.find_checkout(folder, current);
         let resolve = |path: &Path| match (&root, self.within_checkout(path)) {
@@ -121,24 +130,24 @@ impl CampaignPaths {
         let mut roots = roots.chain(folder.ancestors());
         let mut found = roots.find(|it| self.is_checkout(it));
 
-        // A file with neither a test nor a system's file has nothing by which to recognise the
-        // root. The commands in its scenarios would then run at the written path, such as `../..`.
-        // For a copy of the file, that leads to an unrelated folder, so take the working folder
-        // instead. A run's own campaign file has a schedule next to it, and a file without one is a
-        // copy.
+        // `is_checkout` recognises a root by the system's file or by the test. If the campaign file
+        // names neither, the commands in its scenarios run at the written path, such as `../..`.
+        // That is right for a file in its run's folder, which has a schedule next to it. But from a
+        // copy, the path leads to an unrelated folder, so take the working folder instead.
         let is_copy = !folder.join(SCHEDULE).exists();
-        let has_no_landmark = self.test.is_empty() && self.system_file().is_none();
-        if is_copy && has_no_landmark {
+        let names_neither = self.test.is_empty() && self.system_file().is_none();
+        if is_copy && names_neither {
             found = found.or(Some(current));
         }
         found?.canonicalize().ok()
     }
 
-    /// Returns whether a folder has the system, or else the test.
+    /// Returns whether a folder looks like the project's root: it has the system's file at the
+    /// right path. If the project has no such file, the test serves as evidence instead.
     fn is_checkout(&self, root: &Path) -> bool {
         let below_root = |path| Some(root.join(self.within_checkout(path)?));
         if let Some(system) = self.system_file().and_then(below_root) {
-            return is_system(&system, &self.system_name);
+            return is_expected_system(&system, &self.system_name);
         }
 
         let Some(tests) = self.test_directory.as_deref().and_then(below_root) else {
@@ -164,13 +173,15 @@ impl CampaignPaths {
     fn system_in(&self, folder: &Path) -> Option<PathBuf> {
         let name = self.system.as_deref()?;
         let path = Path::new(".").join(folder).join(name);
-        let is_system = is_manifest(&path) || compose_file_in(&path).is_some();
-        if !is_system || tribunal_catalog::names().contains(&name) {
+        let has_system = is_manifest(&path) || compose_file_in(&path).is_some();
+        if !has_system || tribunal_catalog::names().contains(&name) {
             return None;
         }
         Some(path)
     }
 
+    /// Returns the rest of a path that begins with `checkout`: `kv/system.toml` in the example
+    /// above.
     fn within_checkout<'a>(&self, path: &'a Path) -> Option<&'a Path> {
         path.strip_prefix(self.checkout.as_ref()?).ok()
     }
@@ -178,7 +189,7 @@ impl CampaignPaths {
 
 /// Returns whether a file describes the expected system, since another project may have a manifest
 /// at the same path. A Compose file has no name to compare.
-fn is_system(file: &Path, expected: &Option<String>) -> bool {
+fn is_expected_system(file: &Path, expected: &Option<String>) -> bool {
     #[derive(Deserialize)]
     struct NamedManifest {
         name: String,

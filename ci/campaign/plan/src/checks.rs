@@ -2,6 +2,14 @@
 //! mostly a checker of the history. `--level` and `--spec`, or the same keys in a manifest, replace
 //! that with the guarantee that the system makes.
 //!
+//! | option | names | applies to |
+//! |---|---|---|
+//! | `level` | an isolation level | transactions |
+//! | `spec` | a consistency model, such as `sequential` | the workloads `register` and `set` |
+//! | `spec` | a `Delivery`, such as exactly once | the workloads `total-queue` and `jobs` |
+//!
+//! The time limits for a system that is a failure detector are at the end of this file.
+//!
 //! Most histories are checked only after the run. There are two exceptions, which have a *live
 //! check* that can stop a run: linearizability (`Checker::Order`), and regular sets.
 
@@ -62,7 +70,7 @@ impl CheckPlan {
 
         let mut judge = workload.judge_of_run();
         if let Some(level) = &level {
-            check_level(level, info, workload)?;
+            validate_level(level, info, workload)?;
             judge = judge.at_level(level);
         }
 
@@ -75,7 +83,7 @@ impl CheckPlan {
         let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
         // Regular sets have a live check of their own, which `judge` does not show.
         if stop_on_invalid && !has_regular_sets {
-            check_live_checking(judge, info, load)?;
+            validate_stop_on_invalid(judge, info, load)?;
         }
 
         Ok(CheckPlan {
@@ -89,9 +97,11 @@ impl CheckPlan {
         })
     }
 
-    /// Returns whether registers are held to less than linearizability. Their run then also needs a
-    /// check for lost writes. Regular sets use `Checker::Weaker` too, but that finds a lost
-    /// element.
+    /// Returns whether registers are held to less than linearizability. Such a model may accept a
+    /// lost write, so the run needs a separate check for that.
+    ///
+    /// Regular sets use `Checker::Weaker` too, but do not count here. Their checker finds a lost
+    /// element by itself.
     pub fn has_weaker_model(&self) -> bool {
         matches!(self.judge, Judge::History(Checker::Weaker { .. })) && !self.has_regular_sets
     }
@@ -124,6 +134,7 @@ pub(crate) fn apply_spec(usual: Judge, name: &str) -> anyhow::Result<Judge> {
     if let Some(delivery) = Delivery::named(name) {
         return Ok(usual.with_delivery(delivery).unwrap_or(usual));
     }
+    // There is no model for `linearizable`, which the usual judge checks anyway.
     Ok(lookup::consistency_model(name)?.map_or(usual, Judge::History))
 }
 
@@ -161,6 +172,7 @@ fn choose_spec(
     )
 }
 
+/// Returns the `spec` of a run without the flag: the manifest's, or else `regular` for sets.
 fn default_spec<'a>(info: &'a SystemInfo, workload: &WorkloadInfo) -> Option<&'a str> {
     let promised = info.manifest().and_then(|it| it.says.spec.as_deref());
     match promised.filter(|name| applies_to(name, workload)) {
@@ -180,7 +192,7 @@ fn applies_to(spec: &str, workload: &WorkloadInfo) -> bool {
 }
 
 /// Refuses unknown isolation levels, and those that do not apply to the workload.
-fn check_level(name: &str, info: &SystemInfo, workload: &WorkloadInfo) -> anyhow::Result<()> {
+fn validate_level(name: &str, info: &SystemInfo, workload: &WorkloadInfo) -> anyhow::Result<()> {
     let level = lookup::level(name)?;
     if let Some(why) = workload.level_error(level) {
         return Err(usage(why));
@@ -208,8 +220,13 @@ fn check_level(name: &str, info: &SystemInfo, workload: &WorkloadInfo) -> anyhow
     }
 }
 
-/// Refuses `--stop-on-invalid` if nothing can stop the run, and prints a note if its history cannot.
-fn check_live_checking(judge: Judge, info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
+/// Accepts `--stop-on-invalid` if the judge works during the run. Otherwise the history cannot stop
+/// the run. The flag is then accepted with a note if something else can, and refused if not.
+fn validate_stop_on_invalid(
+    judge: Judge,
+    info: &SystemInfo,
+    load: &LoadPlan,
+) -> anyhow::Result<()> {
     if matches!(judge, Judge::History(Checker::Order(_)) | Judge::Tests) {
         return Ok(());
     }
@@ -251,8 +268,12 @@ fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
     }
 }
 
-/// Returns the level to check, if the system promises `level`. Weaker workloads keep their own
-/// level. A bank gets snapshot isolation, the only level that its checker accepts.
+/// Returns the level to check, if the system promises `level`. The workload's `usual` judge
+/// decides:
+///
+/// - Strict serializability is replaced by the promised level.
+/// - A bank gets snapshot isolation, the only level that its checker accepts.
+/// - Any other judge stays as it is, and the result is `None`.
 fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     let level = match usual {
         Judge::History(Checker::Level(Level::StrictSerializable)) => level,
@@ -262,7 +283,8 @@ fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     Some(level.to_owned())
 }
 
-/// Returns the time for which a failed node may go unsuspected, if the system promises `within`.
+/// Returns the time for which a failed node may go unsuspected, if a failure detector promises to
+/// suspect it `within` this time.
 pub fn detection_limit(within: Duration) -> Duration {
     within + DETECTION_SLACK
 }

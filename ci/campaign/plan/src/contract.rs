@@ -13,8 +13,22 @@
 //! paused or cut off, by any fault. It also promises to go on serving while one node is away. A
 //! `Budget` has the limits of `stands` as numbers, so `budget.of(Kill)` is 2 here.
 //!
+//! A limit may be marked `by-itself`. Nodes that are away under other faults then do not count
+//! against it.
+//!
 //! Each service of a system has its own contract. `services_alone` gives each as a system of its
 //! own, which the code calls `alone`.
+//!
+//! A schedule may end with a `last` fault, which keeps a few nodes broken to test that the others
+//! serve without them. That needs both `stands` and `serves-without`.
+//!
+//! | to find out | call |
+//! |---|---|
+//! | if the user's flags are allowed | `check_contract`, `check_named_targets` |
+//! | if a schedule from a file is allowed | `check_contract_scheduled` |
+//! | the same for any schedule, without an error | `is_promised`, `unpromised_faults` |
+//! | which faults exceed `stands`, ignoring the services | `find_exceeding` |
+//! | if a last fault is allowed | `must_serve`, which builds on `serves_without` |
 
 use std::cmp;
 use std::path::Path;
@@ -44,9 +58,8 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 impl SystemPlan {
     /// Returns how many nodes may be away while a fault of each kind is in place.
     ///
-    /// A contract may mark a limit as `by-itself`, so that nodes under other faults do not count.
-    /// The budget ignores that mark. It is thus stricter, and faults within it keep to the
-    /// contract.
+    /// The budget ignores the mark `by-itself`. That only makes it stricter, so faults within it
+    /// keep to the contract.
     pub fn fault_budget(&self) -> Budget {
         let limits = self.info.contract.limits();
         let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
@@ -63,9 +76,9 @@ impl SystemPlan {
             clocks: self.info.contract.clocks_within,
         };
 
-        let holds = self.promised_extent(FaultKind::HELD_LINKS);
-        if holds != Extent::All {
-            let most = holds.of(self.nodes.into());
+        let held_links = self.promised_extent(FaultKind::HELD_LINKS);
+        if held_links != Extent::All {
+            let most = held_links.of(self.nodes.into());
             budget.with.insert(FaultKind::HELD_LINKS, most);
         }
         budget
@@ -119,7 +132,7 @@ impl SystemPlan {
     pub fn check_contract(&self, faults: &[FaultKind], draw: &FaultOptions) -> anyhow::Result<()> {
         let budget = self.fault_budget();
         if let Some(kind) = faults.iter().find(|kind| budget.of(**kind) == 0) {
-            // The error has no prefix, because no single value of a flag is to blame.
+            // The system survives this kind on no node, so no target or option is to blame.
             return Err(self.refusal(*kind, ""));
         }
 
@@ -191,6 +204,7 @@ impl SystemPlan {
         self.check_own_contract(path, schedule)
     }
 
+    /// Checks a schedule against this plan's contract, without looking at each of its services.
     fn check_own_contract(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
         let path = path.display();
         let budget = self.fault_budget();
@@ -207,8 +221,7 @@ impl SystemPlan {
             return Err(self.refusal(fault.fault, &prefix));
         }
 
-        // The other faults are allowed. A schedule's `last` fault keeps a few nodes broken at the
-        // end, so check that the system must serve under it.
+        // Only the last fault is left to check. If it is not allowed, say which key forbids it.
         let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
             return Ok(());
         };
@@ -276,6 +289,7 @@ impl SystemPlan {
         })
     }
 
+    /// Returns the error for a fault beyond the contract. `prefix` names the flag or file to blame.
     fn refusal(&self, kind: FaultKind, prefix: &str) -> anyhow::Error {
         let promise = self.describe_promise(kind);
         usage(format!("{prefix}{promise}; {OR_BEYOND}"))

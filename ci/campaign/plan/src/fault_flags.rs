@@ -1,7 +1,11 @@
 //! Parses and checks the flag `--faults`, and the flags and fields that shape random faults. The
 //! comment on each field of `FaultOptions` is its text in `--help`.
 //!
-//! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
+//! - `FaultOptions` has the flags. `check` refuses those that would have no effect, and `apply_to`
+//!   passes them on to the generator of schedules.
+//! - `FaultsArg` is the value of `--faults`.
+//! - `PerFault` is a value that may name one kind of fault, as in `--targets kill:leader` or
+//!   `--fault-lasts 1s,partition:3s`. A value that names no kind, like this `1s`, is *plain*.
 //!
 //! A system's *own* faults are those that its manifest defines with commands. The fault `crash-at`
 //! ends a built-in node right after an *output*: it has sent a message, answered a client, or
@@ -105,9 +109,10 @@ impl FaultOptions {
     /// Removes the values that apply to none of `faults`. Returns each as the user would type it,
     /// with the faults that it does apply to.
     ///
-    /// A *plain* value, such as `--fault-lasts 1s`, suits every kind of fault. It is taken to apply
-    /// to `kinds_of_plain_values`, which is usually `faults`. If that is empty, pass the default
-    /// kinds, so that an error can suggest some.
+    /// A plain value, such as `--fault-lasts 1s`, suits every kind of fault, so it is unused only
+    /// if there are no faults at all. `kinds_of_plain_values` is the list of kinds that such a
+    /// value is taken to apply to. Usually pass `faults`. If that is empty, pass the default kinds,
+    /// so that an error has some to suggest.
     pub fn remove_unused(
         &mut self,
         faults: &[FaultKind],
@@ -130,7 +135,8 @@ impl FaultOptions {
             kind.map_or(kinds_of_plain_values.to_vec(), |kind| vec![kind])
         };
 
-        // Ask `applies_to` first, because `kinds` leaves out a system's own faults.
+        // A target may apply only to a system's own faults. `kinds` does not list those, so
+        // `note_if_unused` would call the target unused. `applies_to` knows them.
         List::remove(&mut self.targets, |it| {
             let is_used = faults.iter().any(|kind| it.applies_to(*kind));
             !is_used && note_if_unused("targets", it, it.kinds())
@@ -190,8 +196,8 @@ impl FaultOptions {
         options.crash_within = self.crash_within.map(u64::from);
         options.crash_lag = self.crash_lag.unwrap_or_default().0;
 
-        // A value without a kind is the default for all kinds. `paces` has the values for single
-        // kinds.
+        // A plain value is the default for all kinds. `paces` has the interval and the duration of
+        // single kinds.
         for arg in self.fault_interval.iter().flat_map(|Intervals(all)| all) {
             let Time(time) = arg.value;
             match arg.fault {
@@ -220,9 +226,12 @@ impl FaultOptions {
 
     /// Refuses options for faults that were not requested, and those that have no effect.
     pub fn check(&self, info: &SystemInfo, faults: &List<FaultKind>) -> anyhow::Result<()> {
-        let on_all = info.cluster_faults();
-        let names_node = |it: &&TargetArg| it.fault.is_some_and(|kind| on_all.contains(&kind));
-        if let Some(target) = List::items(&self.targets).iter().find(names_node) {
+        let on_whole_cluster = info.cluster_faults();
+        let is_for_cluster_fault = |it: &&TargetArg| {
+            it.fault
+                .is_some_and(|kind| on_whole_cluster.contains(&kind))
+        };
+        if let Some(target) = List::items(&self.targets).iter().find(is_for_cluster_fault) {
             refuse!(
                 "--targets {target}: this fault always affects the whole cluster, because its commands \
                  name no node; leave it out"
@@ -269,21 +278,22 @@ impl FaultOptions {
             &faults.0
         };
         let unused = self.clone().remove_unused(&faults.0, kinds_of_plain_values);
-        let Some((flag, about)) = unused.into_iter().next() else {
+        let Some((flag, fitting_kinds)) = unused.into_iter().next() else {
             return Ok(());
         };
 
-        let both = List([&faults.0[..], &about].concat());
-        let about = List(about);
-        // A role as a target does not apply to partitions, which have a shape for that.
-        let has_role = flag.starts_with("--targets") && !flag.contains(':');
-        let shapes = if has_role && faults.0.contains(&FaultKind::Partition) {
+        let extended_faults = List([&faults.0[..], &fitting_kinds].concat());
+        let fitting_kinds = List(fitting_kinds);
+        // A plain target, such as `--targets leader`, does not apply to partitions. Suggest the
+        // shape that cuts off the leader instead.
+        let is_plain_target = flag.starts_with("--targets") && !flag.contains(':');
+        let shapes = if is_plain_target && faults.0.contains(&FaultKind::Partition) {
             "--shapes isolate-leader, "
         } else {
             ""
         };
         refuse!(
-            "{flag} applies to {about}, but the faults are {faults}; try {shapes}--faults {both}, or leave it out"
+            "{flag} applies to {fitting_kinds}, but the faults are {faults}; try {shapes}--faults {extended_faults}, or leave it out"
         )
     }
 }
@@ -411,8 +421,8 @@ impl TargetArg {
         self.fault.map_or_else(fitting, |kind| vec![kind])
     }
 
-    /// Returns whether this target applies to a kind. Like [`Self::kinds`], but a name also applies
-    /// to a system's own faults.
+    /// Returns whether this target applies to a kind. Like [`Self::kinds`], but a plain
+    /// target that names a service or a node also applies to a system's own faults.
     pub fn applies_to(&self, kind: FaultKind) -> bool {
         let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
         self.kinds().contains(&kind) || (is_for_own && kind.is_own())

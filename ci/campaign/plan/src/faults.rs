@@ -1,5 +1,5 @@
-//! The part of a plan that says which faults a run has. `FaultPlan::resolve` settles their kinds,
-//! and the other methods generate the random ones. To *draw* is to generate from the seed.
+//! Decides which faults a run has. A *plan* holds all settled options of a run, and `FaultPlan` is
+//! its part about faults. It is made from the user's flags and the system's contract.
 //!
 //! The faults come from one of five sources, which three predicates tell apart:
 //!
@@ -11,12 +11,30 @@
 //! | a schedule file | no | no | no |
 //! | the user, during `tribunal up` (`is_on_demand`) | no | no | no |
 //!
-//! A *script* is the steps of one scenario, and a *schedule* is a list of faults with their times.
-//! Random faults need *room*: each kind must fit into the time of the load, next to the others.
-//! They also keep to a *budget*, which says how many nodes the contract lets each kind take away.
+//! To *draw* is to generate from the seed. A *script* is the steps of one scenario, and a
+//! *schedule* is a list of faults with their times.
+//!
+//! The methods are used in this order:
+//!
+//! 1. `resolve` settles the kinds of fault, such as `kill` and `partition`.
+//! 2. `time_needed` says how long the load must be, so that each kind has *room* next to the
+//!    others.
+//! 3. `draw_schedule` generates the random faults. They keep to a *budget*, which says how many
+//!    nodes the contract lets each kind take away. `draw_between_scripts` and `draw_last_fault`
+//!    generate the faults for two special parts of a run.
+//! 4. `needed_kinds` says which kinds must have taken effect for a valid verdict.
+//!
+//! Much depends on how the user chose the kinds:
+//!
+//! | `--faults` | a kind that cannot apply to this system | a kind without room |
+//! |---|---|---|
+//! | not given (`is_default`) | is left out | is an error, unless leaving out the `EXTRA_KINDS` helps |
+//! | `all` (`has_all_kinds`) | is left out, with a note | is left out |
+//! | a list of kinds | is an error | is an error |
 //!
 //! A *stack* is a system with named services. There, a fault hits a *place*: either a service, or
-//! an *edge*, which is the connections from one service to another.
+//! an *edge*, which is the connections from one service to another. `services_alone` returns each
+//! service as a system of its own, with its own nodes and contract.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -50,12 +68,13 @@ use super::{UserOptions, support};
 /// The most times that the load's time is extended to make room for its faults.
 const EXTENSIONS_MAX: u32 = 4;
 
-/// The kinds that are default faults only for a service whose `stands` names them.
+/// The kinds that are default faults only if a service names them in `stands`, its list of the
+/// faults that it survives.
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
-/// The kinds that Tribunal may add to a system's default faults, for the sake of its scenarios. The
-/// user has not asked for them then. So they are dropped from the random faults if those lack room,
-/// and the verdict does not require that they take effect.
+/// The kinds that Tribunal may add to a system's default faults, because its scenarios use them. In
+/// a run with the default faults, the user has not asked for these kinds. So they are dropped from
+/// the random faults if those lack room, and the verdict does not require that they take effect.
 const EXTRA_KINDS: [FaultKind; 5] = [
     FaultKind::HELD_LINKS,
     FaultKind::PowerLoss,
@@ -80,13 +99,15 @@ pub struct FaultPlan {
     pub draw: FaultOptions,
     /// True if all kinds were requested at once, so that no single kind must take effect.
     pub has_all_kinds: bool,
+    /// True with `--beyond-contract`: the faults may exceed what the system claims to survive.
     pub is_beyond_contract: bool,
     /// True if the kinds are the system's defaults. Kinds that cannot apply to it are then left
     /// out.
     pub is_default: bool,
     /// The reason why the run has no scripted scenarios, if it has none.
     pub only_random: Option<OnlyRandom>,
-    /// True if the run's soak leaves nearly all scenarios but the walk to other runs.
+    /// True if a soak has limited this run mostly to the scenario `walk`. The soak's other runs
+    /// cover the remaining scenarios and the random faults.
     pub is_only_walk: bool,
     /// True if clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
@@ -110,6 +131,7 @@ pub struct DrawSetting<'a> {
 }
 
 impl FaultPlan {
+    /// Settles the kinds of fault and their options, or refuses flags that do not fit the system.
     pub fn resolve(
         options: &UserOptions,
         workload: &WorkloadInfo,
@@ -122,11 +144,15 @@ impl FaultPlan {
             (Some(playlist), None) => List(playlist.kinds()),
             _ => kinds_in_options(options, info),
         };
+
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
-            // Refuse `clock` without any service for it only if the user named that fault.
-            if options.faults.is_some() && !asks_for_all && !options.is_on_demand {
+            // Clock faults may work on none of the services. That is an error only if the user has
+            // named `clock`.
+            let has_named_clock =
+                options.faults.is_some() && !asks_for_all && !options.is_on_demand;
+            if has_named_clock {
                 places::require_any_clock(info, &without_clock)?;
             }
         }
@@ -138,7 +164,7 @@ impl FaultPlan {
             playlist,
             scenario_file: options.scenario_file.clone(),
             is_on_demand: options.is_on_demand,
-            draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
+            draw: places::prefer_services(info, with_timing_of(workload, options, setting.time)),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
             is_default: options.faults.is_none()
@@ -191,8 +217,8 @@ impl FaultPlan {
         self.schedule_file.is_none() && self.playlist.is_none() && !self.is_on_demand
     }
 
-    /// Returns whether the run generates the scripts of the usual scenarios. The scripts of a file
-    /// do not count here; see `has_steps`.
+    /// Returns whether the run has Tribunal's own scenarios. The scripts of a campaign file do not
+    /// count here; see `has_steps`.
     pub fn has_scripts(&self) -> bool {
         self.is_drawn() && self.only_random.is_none()
     }
@@ -203,27 +229,31 @@ impl FaultPlan {
         self.has_scripts() || self.playlist.is_some()
     }
 
-    /// Returns whether power losses may come that no schedule has announced.
+    /// Returns whether a node may lose power although the schedule lists no such fault for it. Only
+    /// a schedule file lists all faults in advance. Otherwise, scripts or the user may add some.
     pub fn may_cut_any_power(&self) -> bool {
         self.schedule_file.is_none() && self.kinds.0.contains(&FaultKind::PowerLoss)
     }
 
+    /// Returns whether some kind relies on the random faults; see `is_scripted`.
     pub fn has_unscripted_kinds(&self) -> bool {
         self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
     }
 
-    /// Returns whether the scenarios inject this kind often enough, so that it does not depend on
-    /// the random faults. A user who names one of the extra kinds wants it at random times too.
+    /// Returns whether the run can leave this kind to the scenarios, and so does not need the
+    /// random faults for it. That holds for the `SCRIPTED_KINDS`, which scenarios are built on. It
+    /// holds for another of the `EXTRA_KINDS` only as a default, because a user who names that kind
+    /// wants it at random times too.
     pub fn is_scripted(&self, kind: FaultKind) -> bool {
         SCRIPTED_KINDS.contains(&kind) || (EXTRA_KINDS.contains(&kind) && self.is_default)
     }
 
-    /// Adds `held-links` to the defaults of a run with scenarios. That fault needs the same links
-    /// as a partition.
+    /// Adds `held-links`, which stalls single connections, to the defaults of a run with scenarios.
+    /// Like a partition, it needs control over the links between nodes. So it is added only if the
+    /// run has partitions.
     fn add_held_links(&mut self, setting: DrawSetting<'_>) {
         let (kind, system) = (FaultKind::HELD_LINKS, setting.system);
-        // `alone` is one service as a system of its own. Its contract must allow the fault on all
-        // its nodes.
+        // The contract of at least one service must allow the fault on all its nodes.
         let is_promised = |alone: &SystemPlan| alone.fault_budget().of(kind) >= alone.nodes.into();
         if self.is_default
             && self.has_scripts()
@@ -238,21 +268,23 @@ impl FaultPlan {
         }
     }
 
-    /// Returns the start time of the slowest service, or zero before the start.
+    /// Returns how long the slowest service took to start, or zero before the start.
     pub fn slowest_start(&self) -> Duration {
         let times = self.observed.iter().flat_map(|it| it.times.values());
         times.copied().max().unwrap_or_default()
     }
 
-    /// Returns whether a kind is a default that a correct system may give nothing to hit: no node
-    /// reads the clock, or the services never talk.
+    /// Returns whether the verdict accepts that this kind had no effect. This applies only to the
+    /// default faults, and to kinds that may find nothing to hit in a correct system. For example,
+    /// no node may read the clock, or two services may never talk.
     pub fn is_optional(&self, kind: FaultKind, info: &SystemInfo) -> bool {
         let is_partition_of_services = kind == FaultKind::Partition && info.is_composed();
         let is_between_services = kind.is_on_clients() || is_partition_of_services;
         self.is_default && (EXTRA_KINDS.contains(&kind) || is_between_services)
     }
 
-    /// Returns the kinds of fault that the user asked for, by name or with a schedule.
+    /// Returns the kinds of fault that the run should have: those of the plan if the faults are
+    /// random, and otherwise those in `schedule`.
     pub fn requested_kinds(&self, schedule: &Schedule) -> Vec<FaultKind> {
         if self.is_drawn() {
             return self.kinds.0.clone();
@@ -276,9 +308,10 @@ impl FaultPlan {
         let mut options = ScheduleOptions::new(&self.kinds.0, &known.roles, nodes, setting.time);
         self.draw.apply_to(&mut options);
 
-        // The contract limits the nodes that are away under each kind of fault (`with`), and the
-        // error of clocks. The faults in `once` run one command for the whole cluster, so they have
-        // no choice of targets.
+        // The contract sets two limits, which `--beyond-contract` lifts. `with` has, for each kind,
+        // the most nodes that may be away during it, and `clocks` the largest error of a clock.
+        // `once` is no limit: it lists the faults that run one command for the whole cluster, and
+        // so have no choice of targets.
         let promised = setting.system.fault_budget();
         options.budget.once = promised.once;
         if !self.is_beyond_contract {
@@ -323,8 +356,9 @@ impl FaultPlan {
         for (service, system) in &setting.system.services_alone() {
             let options = self.schedule_options(DrawSetting { system, ..setting });
 
-            // A fault on an edge hits the clients of the called service, so that service's contract
-            // must allow it on all nodes.
+            // A fault on an edge hits the connections to all nodes of the called service, the
+            // second of the edge's two. So that service's contract must allow the fault on all its
+            // nodes.
             for edge in edges.iter_mut().filter(|it| it.services[1] == service.name) {
                 edge.faults
                     .retain(|kind| options.budget.of(*kind) >= options.nodes);
@@ -355,22 +389,25 @@ impl FaultPlan {
     }
 
     /// Returns this plan adjusted to the edges that the start of the system has shown. Until then,
-    /// the edges were guessed from `depends-on`. A kind that has no place left is dropped.
+    /// the edges were guessed from the manifest's `depends-on`. A kind that has no place left is
+    /// dropped.
     pub fn with_observed(&self, observed: ObservedStart, setting: DrawSetting<'_>) -> FaultPlan {
         let mut faults = FaultPlan {
             observed: Some(observed),
             ..self.clone()
         };
-        let mut placed = faults.kinds.clone();
-        placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
+        let mut kinds_with_place = faults.kinds.clone();
+        kinds_with_place
+            .0
+            .retain(|kind| faults.has_nodes_for(*kind, setting));
 
         // Do not drop a kind that the user named. Keep the guessed edges instead, and the run then
         // shows that the kind has no effect.
         let are_kinds_named = !self.is_default && !self.has_all_kinds;
-        if placed != faults.kinds && are_kinds_named {
+        if kinds_with_place != faults.kinds && are_kinds_named {
             return self.clone();
         }
-        faults.kinds = placed;
+        faults.kinds = kinds_with_place;
         faults
     }
 
@@ -402,7 +439,7 @@ impl FaultPlan {
     /// Generates as many of the scripted kinds as fit into a few seconds between scripts.
     pub(super) fn draw_between_scripts(&self, setting: DrawSetting<'_>) -> Vec<ScheduledFault> {
         let mut brief = self.clone();
-        // A schedule normally ends with a time without faults, which these need not.
+        // A schedule normally ends with a `quiet` time without faults. These few seconds need none.
         brief.draw.quiet = Some(Time::default());
         let mut kinds = self.kinds.0.clone();
         kinds.retain(|kind| SCRIPTED_KINDS.contains(kind));
@@ -416,20 +453,22 @@ impl FaultPlan {
         }
     }
 
-    /// Like `draw_last_fault`, for one service. Takes the most nodes without which it must still
-    /// serve.
+    /// Like `draw_last_fault`, for one service. The fault hits as many nodes as possible, as long
+    /// as the service must still serve without them.
     fn draw_last_fault_within(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         let budget = system.fault_budget();
         let mut kinds = self.kinds.0.clone();
         kinds.retain(|kind| budget.of(*kind) > 0);
 
-        // Avoid faults that end processes if there is a choice, because a restart may take longer
-        // than the rest of the run.
-        let has_choice = budget.of(FaultKind::Pause) > 0 || budget.of(FaultKind::Partition) > 0;
-        if has_choice && !system.info.is_built_in() {
+        // The restart of a user's server may take longer than the rest of the run. So do not end
+        // its processes, if the contract allows a pause or a partition instead.
+        let has_alternative =
+            budget.of(FaultKind::Pause) > 0 || budget.of(FaultKind::Partition) > 0;
+        if has_alternative && !system.info.is_built_in() {
             kinds.retain(|kind| !kind.ends_processes());
         }
 
+        // Hit at most a minority, and stay within `--max-faulty` and the budget of every kind.
         let limits = kinds.iter().map(|kind| budget.of(*kind));
         let limits = limits.chain(self.draw.max_faulty.map(usize::from));
         let most = limits.fold(Extent::Minority.of(system.nodes.into()), usize::min);
@@ -446,6 +485,7 @@ impl FaultPlan {
         let mut candidates = Vec::new();
         for (service, alone) in system.services_alone() {
             candidates.extend(self.draw_last_fault_within(&alone, seed).map(|within| {
+                // Translate the service's own node numbers into those of the whole system.
                 let nodes = within.nodes().iter().filter_map(|it| service.node_at(*it));
                 LastFault {
                     fault: within.fault,
@@ -455,8 +495,9 @@ impl FaultPlan {
         }
         candidates.retain(|last| system.must_serve(last));
 
-        let turn = seed.checked_rem(candidates.len() as u64)?;
-        Some(candidates.swap_remove(turn as usize))
+        // The seed selects one of the services. The remainder is `None` if there is no candidate.
+        let index = seed.checked_rem(candidates.len() as u64)?;
+        Some(candidates.swap_remove(index as usize))
     }
 
     /// Returns the length of a load with room for every kind of fault. It is at least the length in
@@ -490,6 +531,8 @@ impl FaultPlan {
         time
     }
 
+    /// Refuses flags for random faults that do not fit the kinds, the contract, or the roles that
+    /// the system's nodes report.
     fn check_flags(&self, system: &SystemPlan) -> anyhow::Result<()> {
         self.draw.check(&system.info, &self.kinds)?;
         if !self.is_beyond_contract {
@@ -509,7 +552,7 @@ impl FaultPlan {
         }
 
         // Ignore the user's targets and shapes here, so that only the cluster's size rules a kind
-        // out.
+        // out. A target that does not fit should be an error, and not remove a fault silently.
         let mut at_any_target = self.clone();
         at_any_target.draw.targets = None;
         at_any_target.draw.shapes = None;
@@ -540,20 +583,22 @@ impl FaultPlan {
     fn supported_kinds(&self, setting: DrawSetting<'_>) -> anyhow::Result<List<FaultKind>> {
         let system = setting.system;
         let adapter = system.info.start(system.bug.as_deref(), system.tuning())?;
-        // The router relays single messages between the nodes. The switch is the virtual network,
-        // which sees every packet.
-        let sees_messages = system.uses_router();
-        let sees_packets = sees_messages || can_have_switch(system);
+        // The harness has two ways into the traffic. Its *router* relays single messages between
+        // the nodes, and can do most faults on packets with those. The *switch*, the virtual
+        // network, sees every packet.
+        let uses_router = system.uses_router();
+        let can_hit_packets = uses_router || can_have_switch(system);
 
         let mut kinds = self.fitting_kinds(setting);
         kinds.0.retain(|kind| {
             let needs_packets = kind.is_on_packets() || kind.is_on_clients();
-            let is_beyond_network =
-                (needs_packets && !sees_packets) || (sees_messages && is_beyond_routers(*kind));
+            let lacks_packets = needs_packets && !can_hit_packets;
+            let is_beyond_network = lacks_packets || (uses_router && is_beyond_routers(*kind));
             !is_beyond_network && support::check_faults(&system.info, &*adapter, &[*kind]).is_ok()
         });
 
-        // In a network namespace, the outer process has already printed the note.
+        // To get a network namespace, the program starts itself again inside one. The outer process
+        // has then printed the note already.
         let mut left_out = self.kinds.clone();
         left_out.0.retain(|kind| !kinds.0.contains(kind));
         if !left_out.0.is_empty() && !is_inside() {
@@ -599,24 +644,29 @@ impl FaultPlan {
                     .iter()
                     .map(|(_, alone)| alone)
                     .chain([setting.system]);
-                let is_short = setting.system.info.stack().is_some()
+                // A stack without room needs more time. Otherwise, name the first limit on nodes.
+                let stack_lacks_time = setting.system.info.stack().is_some()
                     && matches!(error, DrawError::NoRoom { .. });
-                let longer = || format!("try --time {}", Time(self.time_needed(setting)));
-                let limit = systems.find_map(|system| self.limit_hint(*fault, system));
-                is_short.then(longer).or(limit)
+                let time_hint = || format!("try --time {}", Time(self.time_needed(setting)));
+                let limit_hint = systems.find_map(|system| self.limit_hint(*fault, system));
+                stack_lacks_time.then(time_hint).or(limit_hint)
             }
             _ => None,
         }
     }
 
-    /// Returns the reason why a kind of fault may hit only a few nodes, and what to change.
+    /// Returns the reason why a kind of fault may hit only a few nodes, and what to change. The
+    /// reason is the stricter of `--max-faulty` and the contract. `None` if neither sets a limit.
     fn limit_hint(&self, kind: FaultKind, system: &SystemPlan) -> Option<String> {
-        let asked = Budget {
+        /// The result of `Budget::of` for a kind without a limit.
+        const UNLIMITED: usize = usize::MAX;
+
+        let by_max_faulty = Budget {
             all: self.draw.max_faulty.map(usize::from),
             ..Budget::default()
         };
         let promised = if self.is_beyond_contract {
-            usize::MAX
+            UNLIMITED
         } else {
             system.fault_budget().of(kind)
         };
@@ -627,8 +677,8 @@ impl FaultPlan {
             "--targets"
         };
         let fewer = format!("try {flag} with fewer nodes");
-        match asked.of(kind) {
-            usize::MAX if promised == usize::MAX => None,
+        match by_max_faulty.of(kind) {
+            UNLIMITED if promised == UNLIMITED => None,
             most if most <= promised => Some(format!(
                 "--max-faulty {most} allows no more: {fewer}, or a higher --max-faulty"
             )),
@@ -650,7 +700,8 @@ fn kinds_in_options(options: &UserOptions, info: &SystemInfo) -> List<FaultKind>
     }
 }
 
-/// Returns the kinds that `stands` adds to the defaults, if they work on this host.
+/// Returns those of the `OPT_IN_KINDS` that some service names in `stands`, and that work for that
+/// service on this host.
 fn promised_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     let services: Vec<SystemInfo> = match info.stack() {
         Some(stack) => stack
@@ -676,9 +727,10 @@ fn all_kinds(info: &SystemInfo) -> Vec<FaultKind> {
     [built_in, own].concat()
 }
 
-/// Returns the fault options with the workload's own pace, if it has one. That pace does not apply
-/// if the user set a pace, or a load that is too short for it.
-fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) -> FaultOptions {
+/// Returns the user's flags for random faults, completed with the workload's own timing: how often
+/// a fault comes, and how long it lasts. Not every workload has one. It does not apply if the user
+/// has set intervals, or a load that is shorter than the workload's default.
+fn with_timing_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) -> FaultOptions {
     let draw = options.draw.clone();
     let Some((interval, lasts)) = workload.defaults.faults else {
         return draw;
@@ -698,8 +750,9 @@ fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) 
     }
 }
 
-/// Makes partitions lose single messages. A message that is only held would arrive in the end, even
-/// if its sender forgot to send it again.
+/// Makes partitions lose single messages, unless the user has chosen the cuts. A partition that
+/// only holds messages delivers them after the heal. That would hide a sender that forgets to send
+/// a lost message again.
 fn with_cuts_for(info: &SystemInfo, kinds: &[FaultKind], mut draw: FaultOptions) -> FaultOptions {
     // Only a system that sends each message as a line has single messages that the harness can
     // drop. `Reset` drops them.
@@ -709,14 +762,15 @@ fn with_cuts_for(info: &SystemInfo, kinds: &[FaultKind], mut draw: FaultOptions)
     draw
 }
 
+/// Returns whether the run can have the virtual network, which needs a network namespace.
 fn can_have_switch(system: &SystemPlan) -> bool {
     system.net != NetKind::Proxy
         && !system.info.is_remote()
         && (is_inside() || netns::probe().is_ok())
 }
 
-/// Returns whether a fault needs packets, even where the harness knows the messages between the
-/// nodes.
+/// Returns whether the router, which relays whole messages between the nodes, cannot inject a
+/// fault. Such a fault needs the virtual network.
 pub fn is_beyond_routers(fault: FaultKind) -> bool {
     fault == FaultKind::Corrupt || fault.is_on_clients()
 }

@@ -1,4 +1,6 @@
-//! Writes a plan as a campaign file, and reads it back. The file has two forms:
+//! Writes a plan as a campaign file, and reads it back. `UserOptions` are a run's options as flags
+//! or a file give them, and a `Plan` is those options with every default resolved. The file has two
+//! forms:
 //!
 //! - The *full* file has every option. A run's folder keeps one, so that a replay does not depend
 //!   on later defaults.
@@ -57,9 +59,11 @@ impl Plan {
     /// Reads the plan that a run has recorded.
     pub fn read_recorded(file: &Path) -> anyhow::Result<Plan> {
         let options = UserOptions::read_recorded(file)?;
+        // The system's contract may have changed since the run, and no longer allow its faults.
+        // Then `resolve` or `load_schedule` fails. The run must still be repeatable, so try again
+        // with `--beyond-contract`.
         match Plan::resolve(&options) {
             Ok(plan) if plan.load_schedule().is_ok() => Ok(plan),
-            // A recorded run can be repeated even if the system's contract has changed.
             _ => Plan::resolve(&UserOptions {
                 beyond_contract: Some(true),
                 ..options
@@ -70,14 +74,14 @@ impl Plan {
     /// Returns a campaign file for exactly this run, with paths relative to `folder`.
     pub fn to_toml(&self, folder: &Path) -> anyhow::Result<String> {
         let heading = "# One run, with nothing left open; `tribunal replay` runs it again.\n";
-        Ok(heading.to_owned() + &self.write_options(folder)? + &self.write_scripts())
+        Ok(heading.to_owned() + &self.option_lines(folder)? + &self.script_lines())
     }
 
     /// Like `to_toml`, for a plan with scripts, but without the options that have their defaults.
     pub fn to_short_toml(&self, folder: &Path) -> anyhow::Result<String> {
-        let defaults = self.write_defaults(folder)?;
+        let defaults = self.default_lines(folder)?;
         let mut text = String::new();
-        for line in self.write_options(folder)?.lines() {
+        for line in self.option_lines(folder)?.lines() {
             let key = line.split(" = ").next().unwrap_or_default();
             let is_default =
                 KEYS_WITH_DEFAULTS.contains(&key) && defaults.lines().any(|it| it == line);
@@ -85,16 +89,17 @@ impl Plan {
                 text += &format!("{line}\n");
             }
         }
-        Ok(text + &self.write_scripts())
+        Ok(text + &self.script_lines())
     }
 
-    /// Returns the lines of options that a file with this plan's scripts gets by default.
+    /// Returns the options that a file with this plan's scripts gets by default, as lines of TOML.
     ///
-    /// Defaults depend on the system and the workload. So this resolves a second plan from only the
-    /// main options, and corrects the defaults that scripts would change.
-    fn write_defaults(&self, folder: &Path) -> anyhow::Result<String> {
+    /// Defaults depend on the system, the workload and the time. So this resolves a second plan
+    /// from only those. That plan has no scripts, so the three defaults that depend on scripts are
+    /// corrected afterwards.
+    fn default_lines(&self, folder: &Path) -> anyhow::Result<String> {
         let all = self.to_options();
-        let main = UserOptions {
+        let main_options = UserOptions {
             workload: all.workload,
             test: all.test,
             faults: Some(FaultsArg::NONE),
@@ -110,10 +115,11 @@ impl Plan {
         };
         // `with_names` makes the system's own node names, such as `app-1`, apply within the
         // closure.
-        let mut usual = with_names(system.names(), || Plan::for_system(system, &main))?;
+        let mut default_plan =
+            with_names(system.names(), || Plan::for_system(system, &main_options))?;
 
         // In a file with scripts, the default kinds of fault are those that the scripts use.
-        usual.faults.kinds = List(
+        default_plan.faults.kinds = List(
             self.faults
                 .playlist
                 .iter()
@@ -122,11 +128,12 @@ impl Plan {
         );
 
         // In a file with scripts, maintenance is off by default.
-        usual.load.maintenance = false;
+        default_plan.load.maintenance = false;
 
         // With `bursts`, clients ignore their rate while a fault waits for a trigger point. If no
-        // fault has one, the key has no effect and counts as a default.
-        let mut defaults = usual.write_options(folder)?;
+        // fault has one, the key has no effect. Add this plan's own line to the defaults then, so
+        // that the short file leaves it out.
+        let mut defaults = default_plan.option_lines(folder)?;
         let mut steps = self.faults.playlist.iter().flat_map(Playlist::steps);
         if steps.all(|step| step.fault().is_none_or(|it| it.after.is_none())) {
             defaults += &format!("bursts = {}\n", self.faults.has_bursts);
@@ -134,11 +141,11 @@ impl Plan {
         Ok(defaults)
     }
 
-    fn write_options(&self, folder: &Path) -> anyhow::Result<String> {
+    /// Returns all options as lines of TOML, with paths relative to `folder`.
+    fn option_lines(&self, folder: &Path) -> anyhow::Result<String> {
         let mut options = self.to_options();
-        // The scripts name all faults and have their own pace, so leave out the schedule and the
-        // options for random faults (`draw`). `failed` is the share of rounds that failed when
-        // `shrink` measured it.
+        // A run without scripts takes its faults from a schedule. Scripts name their own faults and
+        // times, so leave out the schedule, `paced`, and the options for random faults (`draw`).
         if let Some(playlist) = &self.faults.playlist {
             let has_fixed_time = !self.time.can_grow;
             options = UserOptions {
@@ -148,6 +155,7 @@ impl Plan {
                 draw: FaultOptions::default(),
                 bursts: Some(self.faults.has_bursts),
                 repeat: NonZero::new(playlist.repeat).filter(|it| it.get() > 1),
+                // The share of rounds that failed when `shrink` measured it.
                 failed: playlist.failed,
                 ..options
             };
@@ -157,15 +165,16 @@ impl Plan {
         options.make_relative(&folder, &working_folder());
         let mut text = toml_fields::write(&options).context("write the campaign as TOML")?;
         // A campaign file may also replace promises of the system's contract, and its time limits.
-        let tables = [
+        let overrides = [
             self.system.wider_contract.lines(),
             self.system.limits.lines(),
         ];
-        text.extend(tables.concat().into_iter().map(|line| line + "\n"));
+        text.extend(overrides.concat().into_iter().map(|line| line + "\n"));
         Ok(text)
     }
 
-    fn write_scripts(&self) -> String {
+    /// Returns a `[[scenario]]` table for each script.
+    fn script_lines(&self) -> String {
         let scripts = self.faults.playlist.iter().flat_map(|it| &it.scripts);
         with_names(self.system.names(), || scripts.map(tables::write).collect())
     }
@@ -218,8 +227,8 @@ impl Plan {
             bursts: faults.has_bursts.then_some(true),
             // In a paced run, each fault waits until the system works again.
             paced: self.is_paced().then_some(true),
-            // `is_on_demand` is for `tribunal up`. The schedule already has the faults that the
-            // user asked for there.
+            // In `tribunal up`, the user asks for faults on demand. The recorded schedule has those
+            // faults, so a replay takes them from there.
             is_on_demand: false,
             beyond_contract: Some(faults.is_beyond_contract),
 
@@ -229,7 +238,7 @@ impl Plan {
             check_timeout: Some(checks.timeout),
             check_memory: Some(checks.memory),
 
-            // These options depend on the folder, or on scripts.
+            // `option_lines` and `script_lines` write these where they are needed.
             checkout: None,
             contract: None,
             limits: None,

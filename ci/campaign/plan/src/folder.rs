@@ -1,4 +1,12 @@
 //! Creates and finds the folders of runs, and maintains the link `latest`.
+//!
+//! Each run gets its own folder, such as `tribunal-runs/raft-0007-seed42`; `RunFolder` shows its
+//! files. In this file, `run` is the path of such a folder, and `out` is that of the folder for all
+//! runs, which `--out` sets.
+//!
+//! A run creates its `RunFolder` and saves its files through it. Commands such as `replay` and
+//! `verify` look at a finished run, with the functions in the second half of the file. These
+//! resolve the path that the user gave, read the run's options, and explain a wrong path.
 
 pub mod messages;
 
@@ -62,6 +70,7 @@ const LISTED_MAX: usize = 8;
 /// ```
 #[derive(Debug)]
 pub struct RunFolder {
+    /// The path as the user wrote it, for messages.
     shown: PathBuf,
     absolute: PathBuf,
     /// The folder's lock, which is held while a process uses the run.
@@ -76,24 +85,25 @@ impl RunFolder {
         RunFolder::create_named(out, &plan.system.info.name, &seed)
     }
 
-    /// Like `create`, for a run of this system whose name ends in `what`: a seed or [`BY_PATH`].
-    pub fn create_named(out: &Path, system: &str, what: &str) -> anyhow::Result<RunFolder> {
-        let reading = || format!("create a run's folder in {}", out.display());
+    /// Like `create`, for a run of this system whose name ends in `suffix`: a seed, [`BY_PATH`] or
+    /// `BY_CRASHES`.
+    pub fn create_named(out: &Path, system: &str, suffix: &str) -> anyhow::Result<RunFolder> {
+        let creating = || format!("create a run's folder in {}", out.display());
         create_out(out).map_err(|error| create_error(out, &error))?;
         // No other run may start between counting and linking, or `latest` could be the older one.
-        let _folder = lock_folder(out).with_context(reading)?;
-        let mut count = last_number(out, system).with_context(reading)? + 1;
+        let _folder = lock_folder(out).with_context(creating)?;
+        let mut number = last_number(out, system).with_context(creating)? + 1;
         loop {
-            let name = format!("{system}-{count:04}-{what}");
+            let name = format!("{system}-{number:04}-{suffix}");
             let shown = out.join(&name);
             // If the file system has no locks, another run may take the same number.
             match fs::create_dir(&shown) {
                 Ok(()) => {
-                    let folder = RunFolder::open(&shown).with_context(reading)?;
+                    let folder = RunFolder::open(&shown).with_context(creating)?;
                     point_latest(out, &shown);
                     return Ok(folder);
                 }
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => count += 1,
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
                 Err(error) => return Err(create_error(out, &error)),
             }
         }
@@ -163,7 +173,8 @@ impl RunFolder {
         }
     }
 
-    /// Waits until the folder has been removed. Later events would be lost.
+    /// Returns when the folder has been removed. The run should then end, because the events that
+    /// it records would be lost.
     pub async fn await_removal(&self) {
         while self.absolute.is_dir() {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -188,7 +199,8 @@ impl RunFolder {
     }
 }
 
-/// Creates the folder for runs, and hides it from git unless the user may keep other files there.
+/// Creates the folder for runs. If that is `tribunal-runs` or lies within it, hides `tribunal-runs`
+/// from git. A folder with another name is not hidden, since the user may keep other files there.
 pub fn create_out(out: &Path) -> io::Result<()> {
     fs::create_dir_all(out)?;
     if let Some(runs) = out.ancestors().find(|folder| folder.ends_with(OUT))
@@ -213,8 +225,10 @@ pub fn resolve_link(run: &Path) -> PathBuf {
     // Strip a trailing slash, with which the path would mean the link's target.
     let run: PathBuf = run.components().collect();
     match (run.file_name(), fs::read_link(&run)) {
+        // The target of a link is relative to the link's folder.
         (Some(_), Ok(target)) => run.with_file_name(target),
-        (Some(_), Err(_)) => run,
+        (Some(_), Err(_not_a_link)) => run,
+        // The path has no last name, as `.` and `..` do not.
         (None, _) => run.canonicalize().unwrap_or(run),
     }
 }
@@ -271,6 +285,7 @@ pub struct CampaignOutline {
     /// The settings of the system, as `NAME=VALUE`.
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
+    // The isolation level or the consistency model against which the run was checked.
     level: Option<String>,
     spec: Option<String>,
 }
@@ -286,8 +301,10 @@ impl CampaignOutline {
     }
 }
 
-/// Returns the way to check the run with this history: the `usual` one, at the run's level or
-/// consistency model.
+/// Returns the way to check a history file. `usual` is the default for its workload.
+///
+/// If the file belongs to a run that chose another consistency model (`spec`) or isolation level,
+/// that choice applies again, so that a later check gives the run's verdict.
 pub fn judge_of(history: &Path, usual: Judge) -> Judge {
     let run = match history.parent() {
         Some(folder) if history.ends_with(HISTORY) => CampaignOutline::of_run(folder),
@@ -299,12 +316,13 @@ pub fn judge_of(history: &Path, usual: Judge) -> Judge {
     run.level.map_or(usual, |level| usual.at_level(&level))
 }
 
+/// Returns the highest number among the runs of `system` in `out`, or 0 if it has none.
 fn last_number(out: &Path, system: &str) -> io::Result<u64> {
     let mut greatest = 0;
     for entry in fs::read_dir(out)? {
         let name = entry?.file_name();
-        let count = name.to_str().and_then(|name| run_number(name, system));
-        greatest = greatest.max(count.unwrap_or(0));
+        let number = name.to_str().and_then(|name| run_number(name, system));
+        greatest = greatest.max(number.unwrap_or(0));
     }
     Ok(greatest)
 }
@@ -312,11 +330,12 @@ fn last_number(out: &Path, system: &str) -> io::Result<u64> {
 /// Parses the number of a run from its name: the `7` in `raft-0007-seed42`.
 fn run_number(name: &str, system: &str) -> Option<u64> {
     let rest = name.strip_prefix(system)?.strip_prefix('-')?;
-    let (count, what) = rest.split_once('-')?;
-    // The suffix keeps the runs of another system apart, whose name may begin like this one's.
+    let (number, suffix) = rest.split_once('-')?;
+    // Check the suffix too. Otherwise `raft-2-0007-seed42`, a run of a system `raft-2`, would pass
+    // for run 2 of `raft`.
     // Folders that end in `BY_CRASHES` are not counted.
-    let is_run = what == BY_PATH || what.starts_with(SEED);
-    count.parse().ok().filter(|_| is_run)
+    let is_run = suffix == BY_PATH || suffix.starts_with(SEED);
+    number.parse().ok().filter(|_| is_run)
 }
 
 /// Links `latest` to a run, in one atomic step. Errors are ignored: a file system without symbolic
@@ -347,6 +366,7 @@ pub fn remove(out: &Path, run: &Path) {
 /// to type.
 pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
     let shown = folder.display();
+    // A run that followed a path of the model checker has this file in place of a campaign file.
     if folder.join(PATH).is_file() {
         let why = "this run followed a path, and only `replay` works with it";
         return usage(format!("{shown}: {why}"));

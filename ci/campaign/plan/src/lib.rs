@@ -7,6 +7,8 @@
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`wider_contract`], `limits` | the promises and the time limits that a campaign file adds |
+//! | `seed`, `refusals` | a random seed, and small checks of flags that several parts share |
+//! | `stress` | harsher defaults for the main built-in protocols |
 //! | [`variety`] | three extras of a run: large values, a burst of contention, and an operator's commands |
 //! | [`contract`], [`roles`], [`support`] | the promises and abilities of a system; all else is refused |
 //! | [`scenarios`] | the facts about a system that scenarios need, and the scenarios of a campaign file |
@@ -227,14 +229,15 @@ impl Plan {
         support::check_syscalls(adapter, schedule)
     }
 
-    /// Returns the time that the system may take to work again after a heal: at least four election
+    /// Returns the time that the system may take to work again after a heal. That is the longest of
+    /// the run's own deadline for service, the manifest's `limits.recovery`, and four election
     /// timeouts.
     pub fn recovery_limit(&self) -> Duration {
-        // `blocked_after` is two election timeouts.
+        let two_election_timeouts = self.system.blocked_after();
         self.deadlines
             .service()
             .max(self.system.promised_recovery())
-            .max(2 * self.system.blocked_after())
+            .max(2 * two_election_timeouts)
     }
 
     /// Returns the nodes that stay down until a `start` step. A script with such nodes is the only
@@ -264,7 +267,10 @@ impl Plan {
 
     /// Returns whether the run itself uses the system, with a workload or with the user's tests.
     pub fn has_clients(&self) -> bool {
-        self.load.has_tests || !self.load.workload.has_only_tests()
+        // A run without a workload has the placeholder `TESTS_ONLY`. So `has_only_tests` is true
+        // for it, even if it has no tests either.
+        let has_workload = !self.load.workload.has_only_tests();
+        self.load.has_tests || has_workload
     }
 
     /// Finds the commands of the user's tests, if there are any.

@@ -126,14 +126,14 @@ impl LoadPlan {
     ) -> anyhow::Result<LoadPlan> {
         let info = &system.info;
         let defaults = workload.defaults;
-        let usual = usual_limits(options, system, workload);
-        let usual_rate = if workload.has_jobs() {
+        let limits = default_limits(options, system, workload);
+        let default_rate = if workload.has_jobs() {
             JOBS_RATE
         } else {
             DEFAULT_RATE
         };
         let names_tests = !options.test.is_empty()
-            || test_table(info).is_some_and(has_own_tests)
+            || test_table(info).is_some_and(implies_tests)
             || info.has_templates();
 
         // `tribunal up` only keeps a system running. The user brings the clients, so it neither
@@ -142,10 +142,10 @@ impl LoadPlan {
         let load = LoadPlan {
             workload,
             unsupported: unsupported_operations(info, workload),
-            concurrency: options.concurrency.unwrap_or(usual.concurrency),
-            rate: options.rate.unwrap_or(usual_rate),
+            concurrency: options.concurrency.unwrap_or(limits.concurrency),
+            rate: options.rate.unwrap_or(default_rate),
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
-            timeout: options.timeout.unwrap_or(usual.timeout),
+            timeout: options.timeout.unwrap_or(limits.timeout),
             retry: options.retry,
             settle: settle_limit(system, workload),
             keys: options.keys.unwrap_or(defaults.keys),
@@ -316,8 +316,9 @@ pub fn choose_workload(
     let is_offered = |workload: &&&WorkloadInfo| {
         let is_for_protocol = matches!(workload.object, ObjectKind::Custom(_));
         let is_for_other_system = is_for_protocol && info.file().is_some();
-        let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
-        info.supports(workload) && !is_for_other_system && !lacks_tests
+        let is_default = info.workload == workload.name;
+        let is_hidden_placeholder = workload.has_only_tests() && !is_default;
+        info.supports(workload) && !is_for_other_system && !is_hidden_placeholder
     };
     let offered = workloads.iter().filter(is_offered);
     let offered = List(offered.map(|workload| workload.name).collect());
@@ -325,7 +326,8 @@ pub fn choose_workload(
     refuse!("{system} does not support the workload `{name}`{lacks}; it supports {offered}")
 }
 
-fn usual_limits(
+/// Returns the defaults of `--concurrency` and `--timeout`.
+fn default_limits(
     options: &UserOptions,
     system: &SystemPlan,
     workload: &WorkloadInfo,
@@ -340,23 +342,24 @@ fn usual_limits(
     }
 }
 
+/// Returns the system's `limits.settle`, or else the default for this workload.
 fn settle_limit(system: &SystemPlan, workload: &WorkloadInfo) -> Duration {
-    let usual = if workload.has_jobs() {
+    let default = if workload.has_jobs() {
         JOBS_SETTLE
     } else {
         DEFAULT_SETTLE
     };
-    system.promised_settle().unwrap_or(usual)
+    system.promised_settle().unwrap_or(default)
 }
 
-/// Returns whether a `[test]` table means that the run has tests. Nearly every table does. The
-/// exception names no command and has `recovery-only`, which lets a test fail during a fault. Such
-/// a table may only configure the command that the user passes after `--`.
-fn has_own_tests(table: &TestTable) -> bool {
-    !table.recovery_only
-        || table.command.is_some()
-        || table.folder.is_some()
-        || table.finally.is_some()
+/// Returns whether a `[test]` table means that the run has tests. Nearly every table does.
+///
+/// The exception is a table that sets `recovery-only`, which lets a test fail during a fault, and
+/// names nothing to run. That setting also applies to a command after `--`, so the table is taken
+/// as a setting for such commands.
+fn implies_tests(table: &TestTable) -> bool {
+    let names_test = table.command.is_some() || table.folder.is_some() || table.finally.is_some();
+    names_test || !table.recovery_only
 }
 
 /// Returns the table `[test]` of the system's manifest.
@@ -364,11 +367,11 @@ pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
     info.manifest()?.says.test.as_ref()
 }
 
-/// Returns the limits for the user's tests, from `[test]` or the defaults. `typed` is the
+/// Returns the limits for the user's tests, from `[test]` or the defaults. `typed_command` is the
 /// command after `--`.
-pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
+pub fn test_limits(info: &SystemInfo, typed_command: &[String]) -> ClientLimits {
     let table = test_table(info);
-    let usual_parallel = if has_template(info, typed) {
+    let default_parallel = if has_template(info, typed_command) {
         TEMPLATE_PARALLEL
     } else {
         DEFAULT_PARALLEL
@@ -377,16 +380,16 @@ pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     let parallel = table.and_then(|it| it.parallel.as_ref());
     let timeout = table.and_then(|it| it.timeout);
     ClientLimits {
-        concurrency: parallel.map_or(usual_parallel, |count| count.0),
+        concurrency: parallel.map_or(default_parallel, |count| count.0),
         timeout: timeout.map_or(DEFAULT_TEST_TIMEOUT, |limit| Time(limit.0)),
     }
 }
 
 /// Returns whether the tests are an Antithesis template, and not a single command.
-pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
+pub(crate) fn has_template(info: &SystemInfo, typed_command: &[String]) -> bool {
     let table = test_table(info);
     let has_folder = table.is_some_and(|it| it.folder.is_some());
-    let has_command = !typed.is_empty() || table.is_some_and(|it| it.command.is_some());
+    let has_command = !typed_command.is_empty() || table.is_some_and(|it| it.command.is_some());
     !has_command && (has_folder || info.has_templates())
 }
 
@@ -404,6 +407,8 @@ fn choose_test_directory(options: &UserOptions) -> Option<PathBuf> {
         .ok()
 }
 
+/// Returns the operations that the workload must leave out. A manifest lists the optional
+/// operations that its system has; any other system has them all.
 fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'static str> {
     let is_supported = |f: &&str| match info.manifest() {
         Some(manifest) => manifest.says.operations.iter().any(|own| own == f),

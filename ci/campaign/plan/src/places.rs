@@ -17,6 +17,13 @@
 //! | `app->db` | `Edge(edge)` | an edge |
 //!
 //! With a prefix, as in `kill:db.leader`, a word applies to only that kind of fault.
+//!
+//! The file has three sections: `service_options` and its helpers, `edge_options` and its helpers,
+//! and the functions that validate the flags before a run.
+//!
+//! A *fault on connections*, such as `lost-answers`, acts between a caller and a service. It counts
+//! as the fault of an edge if the caller is another service, and as the service's own if the
+//! callers are the workload's clients.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +43,7 @@ use super::types::List;
 /// The inputs that decide where faults go.
 pub struct Places<'a> {
     pub stack: &'a Stack,
+    /// The kinds of fault of the run.
     pub kinds: &'a [FaultKind],
     /// The flags that shape random faults, such as `--targets`.
     pub draw: &'a FaultOptions,
@@ -53,6 +61,9 @@ pub struct Places<'a> {
 impl Places<'_> {
     /// Narrows `options` to the faults that this service gets. `info` describes the service as if
     /// it were the whole system, and `options` has the faults that such a system would get.
+    ///
+    /// The steps are: drop the kinds that cannot hit the service, drop the impossible shapes of
+    /// partitions, and apply `--targets`.
     pub fn service_options(
         &self,
         service: &StackService,
@@ -66,18 +77,18 @@ impl Places<'_> {
             .retain(|kind| self.can_have(service, info, *kind));
         self.keep_possible_shapes(service, &mut options);
 
-        let mut placed = ServiceOptions {
+        let mut for_service = ServiceOptions {
             service: service.clone(),
             options,
             only: Default::default(),
             starts_after: edges::needed_at_start(self.stack, service, info),
         };
-        for kind in placed.options.faults.clone() {
-            if !self.narrow_to_targets(kind, &mut placed) {
-                placed.options.faults.retain(|other| *other != kind);
+        for kind in for_service.options.faults.clone() {
+            if !self.narrow_to_targets(kind, &mut for_service) {
+                for_service.options.faults.retain(|other| *other != kind);
             }
         }
-        placed
+        for_service
     }
 
     /// Returns whether a kind of fault can hit this service at all.
@@ -87,7 +98,8 @@ impl Places<'_> {
         let has_finished = self
             .observed
             .is_some_and(|it| it.finished.contains(&service.name));
-        // Some kinds are defaults only for a service whose contract names them under `stands`.
+        // Unless the user names the kinds, a service gets those in `OPT_IN_KINDS` only if its
+        // contract lists them under `stands`.
         let is_unpromised =
             self.is_default && OPT_IN_KINDS.contains(&kind) && !info.names_promise(kind);
         if has_finished || is_unpromised || self.is_spared(service, info, kind) {
@@ -99,7 +111,8 @@ impl Places<'_> {
             _ if kind.is_own() => info.has_command_for(kind),
             FaultKind::Damage => info.programs().any(|it| !it.damage.is_empty()),
             _ if is_on_connections(kind) => {
-                service.duty == Duty::Clients && self.hits_client_connections(kind)
+                let serves_clients = service.duty == Duty::Clients;
+                serves_clients && self.hits_client_connections(kind)
             }
             FaultKind::Clock => !self.without_clock.contains_key(&service.name),
             _ if kind.is_on_disks() => self.has_use_for_disk(service, kind),
@@ -156,9 +169,9 @@ impl Places<'_> {
             options.shapes = Shape::DEFAULT.to_vec();
         }
 
-        // Some shapes, such as a ring or a bridge, do not split the nodes into two sides. They cut
-        // only links within the service, so they need such links, unless `--shapes` insists on
-        // them.
+        // Some shapes, such as a ring or a bridge, do not split the nodes into two sides, and cut
+        // only links within the service. They are useless if its nodes do not connect to each
+        // other, so they are dropped then, unless the user has passed `--shapes`.
         let has_own_links = self.observed.is_none_or(|it| it.has_calls_within(service));
         let is_chosen = self.draw.shapes.is_some();
         options.shapes.retain(|shape| {
@@ -179,7 +192,7 @@ impl Places<'_> {
 
     /// Narrows a kind of fault to the nodes of this service that `--targets` selects. Returns
     /// whether any are left.
-    fn narrow_to_targets(&self, kind: FaultKind, placed: &mut ServiceOptions) -> bool {
+    fn narrow_to_targets(&self, kind: FaultKind, for_service: &mut ServiceOptions) -> bool {
         let targets = self.targets_of(kind);
         if targets.is_empty() {
             return true;
@@ -191,19 +204,19 @@ impl Places<'_> {
         for target in targets {
             match &target.value {
                 TargetChoice::Nodes(part) => parts.push(*part),
-                TargetChoice::Named(name, part) if *name == placed.service.name => {
+                TargetChoice::Named(name, part) if *name == for_service.service.name => {
                     is_whole |= part.is_none();
                     parts.extend(part);
                 }
                 TargetChoice::Named(name, _) => {
                     let node = self.stack.node(name);
-                    nodes.extend(node.and_then(|node| placed.service.position_of(node)));
+                    nodes.extend(node.and_then(|node| for_service.service.position_of(node)));
                 }
                 TargetChoice::Edge(_) => {}
             }
         }
         // Drop a part such as `leader` if the service reports no such role.
-        parts.retain(|part| Role::is_had(part.role(), &placed.options.roles));
+        parts.retain(|part| Role::is_had(part.role(), &for_service.options.roles));
 
         if is_whole {
             return true;
@@ -212,11 +225,12 @@ impl Places<'_> {
             if nodes.is_empty() {
                 return false;
             }
-            // Only single nodes were named. The fault may hit only these, one at a time.
-            placed.only.insert(kind, nodes);
+            // Only single nodes were named. The fault may hit only these, one at a time. A mix of
+            // nodes and parts was refused by `refuse_mixed_targets`.
+            for_service.only.insert(kind, nodes);
             parts.push(Target::One);
         }
-        self.set_parts(kind, parts, &mut placed.options);
+        self.set_parts(kind, parts, &mut for_service.options);
         true
     }
 
@@ -237,11 +251,12 @@ impl Places<'_> {
 
     /// Returns the faults of every edge that has any.
     pub fn edge_options(&self) -> Vec<EdgeOptions> {
+        // Merge the entries of each edge, which have one kind each.
         let mut all: Vec<EdgeOptions> = Vec::new();
         for &kind in self.kinds.iter().filter(|kind| is_on_connections(**kind)) {
             for edge in self.edges_of(kind) {
                 match all.iter_mut().find(|it| it.edge == edge.edge) {
-                    Some(known) => known.faults.push(kind),
+                    Some(earlier) => earlier.faults.push(kind),
                     None => all.push(edge),
                 }
             }
@@ -281,6 +296,8 @@ impl Places<'_> {
         edges
     }
 
+    /// Returns the options for an edge from `--targets`. It gets no `callers`, so a fault hits
+    /// exactly the edge as it is written.
     fn named_edge(&self, edge: &ServiceEdge, kind: FaultKind) -> Option<EdgeOptions> {
         let (caller, callee) = (
             service_with(self.stack, &edge.caller)?,
@@ -294,6 +311,8 @@ impl Places<'_> {
         })
     }
 
+    /// Returns the options for an observed or guessed edge. A fault on it sometimes hits the
+    /// connections of only one of its `callers`.
     fn known_edge(&self, edge: &KnownEdge<'_>, kind: FaultKind) -> EdgeOptions {
         let (caller, callee) = (&edge.caller.name, &edge.callee.name);
         let name_of = |node: &Node| self.stack.name_of(*node);
@@ -306,8 +325,8 @@ impl Places<'_> {
     }
 }
 
-/// Returns whether a kind of fault, such as `lost-answers`, acts on the connections from a caller
-/// to a service. The caller can be a client of the workload, or another service.
+/// Returns whether this is a fault on connections. The nemesis calls these faults on clients,
+/// although the caller can be another service.
 fn is_on_connections(kind: FaultKind) -> bool {
     kind.is_on_clients()
 }
@@ -369,8 +388,8 @@ pub fn check_names(info: &SystemInfo, draw: &FaultOptions) -> anyhow::Result<()>
         .map_or(Ok(()), |it| refuse_mixed_targets(it, draw))
 }
 
-/// Refuses targets such as `db-1,db.leader`. One kind of fault chooses either among named nodes of
-/// a service, or a part of the whole service.
+/// Refuses targets such as `db-1,db.leader`. Within one service, a kind of fault can be limited to
+/// named nodes or to parts, but not to a mix of both.
 fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()> {
     let targets = List::items(&draw.targets);
     for named in targets {
@@ -399,6 +418,7 @@ fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()
     Ok(())
 }
 
+/// Validates a target for a system without services, which takes only parts such as `leader`.
 fn check_without_services(target: &TargetChoice, system: &str) -> Result<(), String> {
     match target {
         TargetChoice::Nodes(_) => Ok(()),

@@ -13,6 +13,10 @@
 //! With the seed as its source, a run usually plays the built-in scenarios too (`has_scripts()`).
 //! `has_steps()` is true for both kinds of script, the built-in ones and the user's.
 //!
+//! The methods come in this order: those that make the schedule, those about its last fault, those
+//! about pacing, the validation of a schedule file, and some queries for the running harness. To
+//! *draw* faults is to generate them at random, and the *load* is the time of the workload.
+//!
 //! A random schedule may end with a *last fault*, that of the scenario `minority-down`. It keeps a
 //! minority of the nodes down after the workload, and the *survivors* must still serve.
 
@@ -67,21 +71,22 @@ impl Plan {
             });
         }
 
-        // The built-in scenarios get half of a long load, and the random faults the other half. In
-        // a short load, the random faults get more than half, but never more than the whole load.
-        let mut setting = self.draw_setting();
+        let mut inputs = self.draw_setting();
         if self.faults.has_scripts() {
+            // The built-in scenarios share the load with the random faults, which get:
+            //
+            // 1. half of the load, but at least the workload's default time;
+            // 2. more, if they need it to have room for every kind of fault;
+            // 3. never more than the whole load.
             let half_or_default = DrawSetting {
-                time: self.load.workload.defaults.time.max(setting.time / 2),
-                ..setting
+                time: self.load.workload.defaults.time.max(inputs.time / 2),
+                ..inputs
             };
-            // `time_needed` only ever extends the time, until there is room for every kind of
-            // fault.
             let with_room = self.faults.time_needed(half_or_default);
-            setting.time = setting.time.min(with_room);
+            inputs.time = inputs.time.min(with_room);
         }
 
-        let mut schedule = self.faults.draw_schedule(setting)?;
+        let mut schedule = self.faults.draw_schedule(inputs)?;
         self.stretch(&mut schedule.faults);
         schedule.last = self.minority_fault().ok();
         Ok(schedule)
@@ -89,12 +94,12 @@ impl Plan {
 
     /// Generates the faults for one round of the scenario `random`, which lasts about `time`.
     pub fn draw_round(&self, round: u64, time: Duration) -> Vec<ScheduledFault> {
-        let setting = DrawSetting {
+        let inputs = DrawSetting {
             time,
             seed: self.seed ^ (round << 32),
             system: &self.system,
         };
-        let mut faults = self.faults.draw_between_scripts(setting);
+        let mut faults = self.faults.draw_between_scripts(inputs);
         self.stretch(&mut faults);
         faults
     }
@@ -141,8 +146,13 @@ impl Plan {
     }
 
     /// Returns whether the run is *paced*: each fault waits until the system works again, instead
-    /// of coming at a fixed time. That holds for scripts, with `paced = true` in the campaign file,
-    /// and where fixed times might not suit the system.
+    /// of coming at a fixed time. Any of these makes a run paced:
+    ///
+    /// - It has scripts.
+    /// - The campaign file has `paced = true`.
+    /// - The right time between faults is unknown, and the faults are random. Some workloads need
+    ///   fixed times, and are exempt.
+    /// - The right time between faults is unknown, and the system has started slowly.
     pub fn is_paced(&self) -> bool {
         self.faults.has_steps()
             || self.faults.asks_for_pace
@@ -236,8 +246,8 @@ impl Plan {
 
         KnownRoles::of(&self.system.info).check_schedule(path, schedule)?;
         // A fault on the leader of a service needs that service to report one. So repeat the check
-        // of roles for each service. `alone` is the plan for a system of only that service.
-        for (service, alone) in &self.system.services_alone() {
+        // of roles for each service. `service_plan` is the plan for a system of only that service.
+        for (service, service_plan) in &self.system.services_alone() {
             let is_on_leader =
                 |it: &&ScheduledFault| it.targets == Targets::LeaderOf(service.name.clone());
             let on_leader = schedule.faults.iter().filter(is_on_leader);
@@ -245,7 +255,7 @@ impl Plan {
                 faults: on_leader.filter_map(|it| it.within(service)).collect(),
                 ..Schedule::default()
             };
-            KnownRoles::of(&alone.info).check_schedule(path, &of_service)?;
+            KnownRoles::of(&service_plan.info).check_schedule(path, &of_service)?;
         }
         if !self.faults.is_beyond_contract {
             self.system.check_contract_scheduled(path, schedule)?;
@@ -271,21 +281,24 @@ impl Plan {
     /// Returns the target for the leader among the peers of a node, if they report one.
     pub fn leader_of(&self, node: Node) -> Option<Targets> {
         let services = self.system.services_alone();
-        let (service, alone) = services.iter().find(|(it, _)| it.nodes().contains(&node))?;
+        let (service, service_plan) = services.iter().find(|(it, _)| it.nodes().contains(&node))?;
         let leader = service
             .own_name()
             .map_or(Targets::Role(Role::Leader), |name| {
                 Targets::LeaderOf(name.to_owned())
             });
-        KnownRoles::of(&alone.info)
+        KnownRoles::of(&service_plan.info)
             .roles
             .contains(&Role::Leader)
             .then_some(leader)
     }
 
-    /// Returns the deadlines for faults that wait for a leader. Faults on nodes and links must
-    /// begin before `quiet`, the start of the time without faults at the end. Requests to the
-    /// cluster, such as a change of members, may outlast the load's time.
+    /// Returns the deadlines for faults that have to wait, as for a leader:
+    ///
+    /// - `quiet` is for faults on nodes and links. A random schedule leaves the end of the load
+    ///   free of these, so that the system can recover.
+    /// - `end` is for requests to the cluster, such as a change of members. These disturb little,
+    ///   and the load may be extended for them.
     pub fn fault_window(&self) -> FaultWindow {
         let time = self.time.length.0;
         let quiet = if self.faults.is_drawn() {
@@ -304,8 +317,9 @@ impl Plan {
     pub fn with_observed(&self, observed: ObservedStart) -> Plan {
         let faults = self.faults.with_observed(observed, self.draw_setting());
 
-        // Begin again from the usual length. Until now, the connections between services were
-        // guessed from `depends-on`, and those may have needed more time.
+        // The load may have grown to make room for faults on connections that were only guessed
+        // from `depends-on`. So go back to its usual length, and let it grow again for the real
+        // ones.
         let mut time = self.time;
         if time.can_grow {
             time.length = LoadTime::usual(self.load.workload)

@@ -14,7 +14,7 @@ pub enum SeriesState {
     InSeries(DrawnParts),
 }
 
-/// The parts of a plan that a soak has chosen, and not the user.
+/// The parts of a plan that a soak has *drawn*: chosen by itself, in place of the user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrawnParts {
     /// True if the soak has chosen the kinds of fault.
@@ -54,8 +54,11 @@ impl SeriesState {
         matches!(self, SeriesState::InSeries(drawn) if drawn.watch != FileWatch::Off)
     }
 
-    /// Returns the calls to intercept at a node, as a level. `Sync` covers syncs and rare calls
-    /// such as renames. `Write` covers these and writes. `None` if no call is counted.
+    /// Returns the calls to intercept at a node:
+    ///
+    /// - `None`: no calls.
+    /// - `Sync`: syncs, and rare calls such as renames.
+    /// - `Write`: all of those, and writes too.
     pub fn counted_calls(self, node: Node) -> Option<DiskCall> {
         let SeriesState::InSeries(drawn) = self else {
             return None;
@@ -76,15 +79,18 @@ impl SeriesState {
     /// Returns whether this run can be valid even if none of its faults takes effect.
     /// `has_all_faults` is true under `--faults all`.
     ///
-    /// A run in a series usually can. The exception is a run that really has all kinds of fault.
-    /// Not each of them needs an effect there, but at least one does. If the soak has chosen only a
-    /// few of those kinds for the run, the exception does not apply.
+    /// | run | result | reason |
+    /// |---|---|---|
+    /// | alone | false | no other run can make up for it |
+    /// | in a series, and it tries all kinds of fault | false | with every kind to try, at least one must take effect |
+    /// | in a series, with the default kinds, or some that the user or the soak has picked | true | another run may give those an effect |
     pub fn can_leave_faults_to_others(self, has_all_faults: bool) -> bool {
         match self {
             SeriesState::Alone => false,
             SeriesState::InSeries(drawn) => {
-                let has_chosen_kinds = drawn.has_faults;
-                !has_all_faults || has_chosen_kinds
+                let has_soak_picked_kinds = drawn.has_faults;
+                let tries_all_kinds = has_all_faults && !has_soak_picked_kinds;
+                !tries_all_kinds
             }
         }
     }

@@ -1,9 +1,11 @@
 //! Checks a plan before a run starts, and refuses the faults, workloads and options that the system
 //! or this host does not support. Each error says what to do instead.
 //!
-//! The checks ask two sources. A `SystemInfo` has the facts from the system's manifest, which error
-//! messages call its *description*. The `adapter` is the code that starts the nodes and talks to
-//! them. In both, `stack()` has the named services, if the system has any.
+//! The checks are independent of each other, and ask two sources. A `SystemInfo` has the facts from
+//! the system's manifest, which error messages call its *description*. The `adapter` is the code
+//! that starts the nodes and talks to them. In both, `stack()` has the named services, if the
+//! system has any. Nodes run *elsewhere* if they are on other hosts, where the harness can reach
+//! them only through commands from the manifest.
 
 use std::path::Path;
 
@@ -20,7 +22,13 @@ use super::fault_flags::FaultOptions;
 use super::load::LoadPlan;
 use super::types::List;
 
-/// Refuses the first of these kinds of fault that cannot be injected.
+/// Refuses the first of these kinds of fault that cannot be injected. In order, the reason may be:
+///
+/// 1. The nodes cannot crash on request, or have no files to damage.
+/// 2. The manifest lacks a command for the fault.
+/// 3. This host cannot inject it, as with a clock fault for a Go program.
+/// 4. The system lacks a capability, such as changing its members.
+/// 5. A service cannot switch to the version of an upgrade.
 pub fn check_faults(
     info: &SystemInfo,
     adapter: &dyn System,
@@ -101,10 +109,10 @@ fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()>
     };
 
     let name = &info.name;
-    // List the default kinds first, and then the manifest's own, without repeats.
-    let mut own = info.own_faults();
-    own.retain(|own| !info.faults.contains(own));
-    let available = List([&info.faults[..], &own].concat());
+    // List the system's default kinds first, and then the manifest's own, without repeats.
+    let mut own_kinds = info.own_faults();
+    own_kinds.retain(|it| !info.faults.contains(it));
+    let available = List([&info.faults[..], &own_kinds].concat());
     let hint = if kind.is_own() {
         String::new()
     } else {
@@ -117,8 +125,12 @@ fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()>
 
 /// Refuses faults that need the help of a system that cannot give it.
 fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Result<()> {
-    let known = adapter.capabilities();
-    let lacks = |kind: &FaultKind| kind.info().needs.is_some_and(|need| !known.contains(&need));
+    let capabilities = adapter.capabilities();
+    let lacks = |kind: &FaultKind| {
+        kind.info()
+            .needs
+            .is_some_and(|need| !capabilities.contains(&need))
+    };
     let Some(kind) = faults.iter().find(|kind| lacks(kind)) else {
         return Ok(());
     };
@@ -131,6 +143,7 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
     {
         let service = adapter.stack().map_or("", |_| "service.NAME.");
         let table = format!("add the table [{service}{kind}] to");
+        // A built-in manifest is not a file that the user could edit, so suggest a copy of it.
         remedies.push(if file.is_file() {
             format!("{table} {}", file.display())
         } else {
@@ -153,8 +166,9 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
     )
 }
 
-/// Refuses a run of containers in which nothing would use them. `LoadPlan::check_tests` has already
-/// refused any other system without clients.
+/// Refuses a run of containers in which nothing would use them. The clients may be the user's
+/// tests, or test commands that an image has for Antithesis, another testing tool.
+/// `LoadPlan::check_tests` has already refused any other system without clients.
 pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
     // Under `tribunal up`, faults come on demand, and the user brings the clients.
     if plan.has_clients() || plan.faults.is_on_demand {
@@ -217,8 +231,8 @@ pub fn check_compaction(adapter: &dyn System, compact_after: Option<u32>) -> any
 
 /// Refuses a fault whose trigger point, a file operation or a log line, the harness cannot observe.
 pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
-    let mut events = schedule.faults.iter().filter_map(|fault| fault.after);
-    if adapter.is_elsewhere() && events.any(|it| matches!(it, TriggerEvent::Log(_))) {
+    let mut trigger_points = schedule.faults.iter().filter_map(|fault| fault.after);
+    if adapter.is_elsewhere() && trigger_points.any(|it| matches!(it, TriggerEvent::Log(_))) {
         refuse!(
             "a fault cannot wait for a log line here: the nodes run elsewhere; {{\"ok\": 500}} waits \
              for 500 operations instead"
@@ -234,8 +248,8 @@ pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Resu
         return Ok(());
     };
 
-    // Intercepting file operations depends only on the host, so `lacking` needs no list of
-    // programs.
+    // `lacking` returns why this host cannot intercept file operations. That does not depend on the
+    // nodes' programs, so their list can be empty.
     let obstacle = if adapter.is_elsewhere() {
         Some("they run elsewhere".to_owned())
     } else {
@@ -262,13 +276,13 @@ pub fn check_crashes(
 ) -> anyhow::Result<()> {
     let kinds = adapter.crash_kinds();
     let choices = List::items(&flags.crash_after).iter();
-    let asked = choices.map(|choice| &choice.output);
-    let scheduled = schedule.faults.iter();
-    let scheduled = scheduled.filter_map(|fault| fault.crash.as_ref());
+    let from_flags = choices.map(|choice| &choice.output);
+    let faults = schedule.faults.iter();
+    let from_schedule = faults.filter_map(|fault| fault.crash.as_ref());
 
-    for output in asked.chain(scheduled.map(|place| &place.after)) {
-        // The word before the colon says whether the name is that of a message or a record. Skip
-        // outputs without a name.
+    for output in from_flags.chain(from_schedule.map(|place| &place.after)) {
+        // `output.after` is the word before the colon, and `output.of` is the name after it. Skip
+        // the outputs that have no name, such as a response to a client or a plain `send`.
         let (Some(message_or_record), Some(wanted)) = (output.after.is_a(), &output.of) else {
             continue;
         };

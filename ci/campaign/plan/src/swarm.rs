@@ -16,6 +16,11 @@
 //!
 //! A *ladder* is a few steered runs that keep one node away for longer and longer. They share a
 //! workload, sizes and settings, which `choose_load` picks.
+//!
+//! `Swarm::new` finds out once what may vary. A random or steered plan is then made in two steps.
+//! `resolve` plans a run with the chosen workload, kinds of fault and settings, as if they were
+//! flags. `finish_plan` makes its load lighter or heavier, and lists all choices for the soak's
+//! summary.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -120,8 +125,10 @@ pub struct Swarm {
     options: UserOptions,
     /// The plan without any random choice.
     usual: Plan,
-    /// The workloads and the kinds of fault to choose from. Empty if there is no choice.
+    /// The workloads to choose from, in the order of their turns. Empty if all runs have the usual
+    /// one.
     workloads: Vec<&'static str>,
+    /// The kinds of fault to choose from. Empty if all runs have all the usual kinds.
     faults: Vec<FaultKind>,
     /// For each setting that varies, its values other than the usual one.
     settings: Vec<Vec<SettingArg>>,
@@ -162,8 +169,8 @@ impl Swarm {
             usual,
         };
 
-        if may_vary_kinds && generates_faults(&swarm.usual) && swarm.usual.faults.kinds.0.len() > 1
-        {
+        let has_several_kinds = swarm.usual.faults.kinds.0.len() > 1;
+        if may_vary_kinds && generates_faults(&swarm.usual) && has_several_kinds {
             swarm.faults = swarm.usual.faults.kinds.0.clone();
         }
         // A test command after `--` takes the place of a workload.
@@ -203,8 +210,9 @@ impl Swarm {
 
     /// Returns the plan that opens a soak: the same that `tribunal run` would make with this seed.
     pub fn opening(&self, seed: u64) -> DrawnPlan {
-        // Mark the run as one of several. The argument would be added to its seed.
-        let plan = self.usual_with(seed).in_series(0);
+        // Mark the run as one of several, and leave its seed as it is.
+        let seed_offset = 0;
+        let plan = self.usual_with(seed).in_series(seed_offset);
         let choices = self.list_workload_and_faults(&plan);
         DrawnPlan { plan, choices }
     }
@@ -236,7 +244,7 @@ impl Swarm {
             shape.client_factor = 1;
             plan.time = plan.time.at_least(DAMAGE_LOAD_MIN);
         }
-        self.complete(plan, &settings, &shape)
+        self.finish_plan(plan, &settings, &shape)
     }
 
     /// Chooses the workload, sizes and settings of the ladder with this number, from 0:
@@ -314,7 +322,7 @@ impl Swarm {
             rate: FULL_RATE,
             ops_per_key: FEW_OPS_PER_KEY,
         };
-        Ok(self.complete(plan, &settings, &shape))
+        Ok(self.finish_plan(plan, &settings, &shape))
     }
 
     /// Returns a plan's workload and kinds of fault as choices for the soak's summary, as far as
@@ -333,7 +341,7 @@ impl Swarm {
 
     /// Applies `shape` to the load of a plan, and lists all the choices that were made for the
     /// plan.
-    fn complete(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
+    fn finish_plan(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
         let mut choices = self.list_workload_and_faults(&plan);
         choices.extend(self.shape_load(&mut plan, shape));
         // A plan that fell back on the usual one lacks the chosen settings.
@@ -380,8 +388,8 @@ impl Swarm {
     /// `SHALLOW_WORKLOADS`.
     fn workload_in(&self, turn: usize) -> &'static str {
         let all = self.workloads.iter();
-        let better = all.clone().filter(|name| !SHALLOW_WORKLOADS.contains(name));
-        let two_passes = Vec::from_iter(all.chain(better).copied());
+        let without_shallow = all.clone().filter(|name| !SHALLOW_WORKLOADS.contains(name));
+        let two_passes = Vec::from_iter(all.chain(without_shallow).copied());
         in_turn(&two_passes, turn).unwrap_or(self.usual.load.workload.name)
     }
 
@@ -392,12 +400,12 @@ impl Swarm {
     /// 3. further kinds at random, up to `KINDS_MAX`;
     /// 4. the `COMPANIONS` of all these.
     fn draw_faults(&self, turn: usize, rng: &mut ChaCha8Rng) -> Vec<FaultKind> {
-        let mut faults = self.usual.faults.kinds.0.clone();
+        let mut available = self.usual.faults.kinds.0.clone();
         if !self.draws_faults() {
-            return faults;
+            return available;
         }
 
-        let main = Vec::from_iter(MAIN_KINDS.into_iter().filter(|it| faults.contains(it)));
+        let main = Vec::from_iter(MAIN_KINDS.into_iter().filter(|it| available.contains(it)));
         let per_run = main.len().div_ceil(RUNS_PER_MAIN_CYCLE);
         let main_turns = turn * per_run..(turn + 1) * per_run;
         let mut drawn = Vec::from_iter(main_turns.filter_map(|turn| in_turn(&main, turn)));
@@ -407,9 +415,9 @@ impl Swarm {
         }
 
         // Add one of the other kinds. The soak's seed decides which of them has the first turn.
-        let others = Vec::from_iter(faults.iter().copied().filter(|it| !main.contains(it)));
-        let first = self.usual.seed as usize % faults.len();
-        drawn.extend(in_turn(&others, first + turn));
+        let others = Vec::from_iter(available.iter().copied().filter(|it| !main.contains(it)));
+        let offset = self.usual.seed as usize % available.len();
+        drawn.extend(in_turn(&others, offset + turn));
 
         let weigh = |kind: &FaultKind| {
             // Among several services, a fault on clients' connections also hits those between the
@@ -423,7 +431,7 @@ impl Swarm {
         };
         // Fill up with a random number of further kinds.
         for _ in drawn.len()..rng.random_range(drawn.len()..=KINDS_MAX) {
-            drawn.extend(faults.choose_weighted(rng, weigh).ok());
+            drawn.extend(available.choose_weighted(rng, weigh).ok());
         }
         for (kind, companion) in COMPANIONS {
             if drawn.contains(&kind) {
@@ -432,8 +440,8 @@ impl Swarm {
         }
 
         // Filtering the usual list removes duplicates, and companions that the run cannot have.
-        faults.retain(|kind| drawn.contains(kind));
-        faults
+        available.retain(|kind| drawn.contains(kind));
+        available
     }
 
     /// Chooses the settings that differ from their usual value. The usual value is as likely as
@@ -451,7 +459,8 @@ impl Swarm {
         let (sizes, factor, rate) = (shape.sizes, shape.client_factor, shape.rate);
         let mut choices = Vec::new();
 
-        // If the default is small values, the client or the workload takes no others.
+        // A plan defaults to small values only if its client or its workload takes no others. So
+        // vary the sizes only if the default is something else.
         if self.options.sizes.is_none() && plan.load.sizes != Sizes::Small {
             plan.load.sizes = sizes;
             choices.push(DrawnOption::Sizes.with(sizes));
@@ -504,16 +513,17 @@ impl Swarm {
             return Ok(self.usual_with(seed));
         }
 
-        let mut draw = self.options.draw.clone();
-        // Drop the values for kinds that this run lacks. Without kills, `--fault-lasts 2s,kill:1s`
-        // becomes `2s`: a value that names no kind is for all kinds of the run.
+        // The user's flags may have values for kinds of fault that this run lacks, so drop those.
+        // Without kills, `--fault-lasts 2s,kill:1s` becomes `2s`. A *plain* value such as `2s`
+        // names no kind, and applies to all kinds of this run.
+        let mut fault_flags = self.options.draw.clone();
         let kinds_of_plain_values = &faults;
-        draw.remove_unused(&faults, kinds_of_plain_values);
+        fault_flags.remove_unused(&faults, kinds_of_plain_values);
         let mut plan = Plan::resolve(&UserOptions {
             workload: Some(workload.to_owned()),
             faults: Some(FaultsArg::These(List(faults))),
             all_faults: Some(usual.faults.has_all_kinds),
-            draw,
+            draw: fault_flags,
             net: Some(usual.system.net),
             seed: Some(seed),
             set: [&self.options.set, settings].concat(),

@@ -25,6 +25,7 @@ use super::refusals::{first_given, require_whole_milliseconds};
 use super::types::{NetKind, SettingArg};
 use super::wider_contract::WiderContract;
 
+/// The part of a run's plan that describes the system under test.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SystemPlan {
     /// The system's name, or the full path of its manifest.
@@ -33,6 +34,7 @@ pub struct SystemPlan {
     pub bug: Option<String>,
     /// The number of nodes that run all the time, in all services together.
     pub nodes: u8,
+    /// The value of `--net`: the way in which the harness gets between the nodes.
     pub net: NetKind,
     /// The settings from `--set`.
     pub set: Vec<SettingArg>,
@@ -42,7 +44,7 @@ pub struct SystemPlan {
     /// includes them already. In a stack, each service has its own contract, to which
     /// `services_alone` adds them.
     pub wider_contract: WiderContract,
-    /// The campaign file's limits. The manifest in `info` includes them already.
+    /// The campaign file's time limits. The manifest in `info` includes them already.
     pub limits: CampaignLimits,
 
     // Only built-in systems have the settings below.
@@ -127,14 +129,14 @@ impl SystemPlan {
         named.unwrap_or_else(|| Stack::of_nodes(self.name(), self.nodes))
     }
 
-    /// Returns the services after which the nodes are named, or `None` if the nodes are `n1`, `n2`
-    /// and so on.
+    /// Returns the stack from which the nodes take their names, since the nodes of a stack are
+    /// named after their services. Returns `None` if the nodes are `n1`, `n2` and so on.
     pub fn names(&self) -> Option<Arc<Stack>> {
         self.info.manifest()?.says.stack().cloned()
     }
 
-    /// Makes this system's node names apply to the whole process, which is about to run or show the
-    /// system.
+    /// Stores the names of this system's nodes in a global, from which all messages and reports
+    /// take them. Call this before running or showing the system.
     pub fn declare_names(&self) {
         node_names::declare(self.names());
     }
@@ -144,7 +146,8 @@ impl SystemPlan {
         self.services().count_through(Duty::Clients)
     }
 
-    /// Returns the value of `--nodes` that gives the number of nodes of every service.
+    /// Returns the value of `--nodes` that reproduces this plan's nodes: one number, or a count for
+    /// each service of a stack.
     pub fn nodes_arg(&self) -> NodesArg {
         let stack = self.info.stack();
         stack.map_or(NodesArg::Count(self.nodes), NodesArg::of_stack)
@@ -189,8 +192,8 @@ impl SystemPlan {
     }
 
     /// Returns whether the harness relays single messages between the nodes, with its *router*.
-    /// That needs a system that sends each message as a line of text. A fault that needs the
-    /// virtual network may still override this.
+    /// That needs a system that sends each message as a line of text. Even then, the run takes the
+    /// virtual network instead if one of its faults needs that.
     pub fn uses_router(&self) -> bool {
         self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
     }
@@ -199,15 +202,16 @@ impl SystemPlan {
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
             let bug = self.info.bug(name)?;
-            // A bug lists the means that can find it, such as simulations and runs. Suggest the
-            // command `run` if runs are among them.
-            let (command, found_by) = ("run", "run");
-            lookup::print_bug_hint(command, &self.source, bug, found_by, bug.run_args);
+            // A bug lists the means that can find it, such as `simulate` and `run`. The hint is
+            // printed only if `means` is among them, and then suggests `command`.
+            let (command, means) = ("run", "run");
+            lookup::print_bug_hint(command, &self.source, bug, means, bug.run_args);
         }
         Ok(())
     }
 
-    /// Returns the longest `limits.recovery` of any service, or zero if none sets it.
+    /// Returns the time that the manifest allows for recovering from a fault: the longest
+    /// `limits.recovery` of any service, or zero if none sets it.
     pub fn promised_recovery(&self) -> Duration {
         let limits = self.info.services().filter_map(|it| it.limits.recovery);
         limits.map(|limit| limit.0).max().unwrap_or_default()
@@ -340,9 +344,9 @@ fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
                 );
             }
 
+            // The list `hosts` is optional, but if it is given, it must name every node.
             let hosts = local.hosts.len();
-            // An empty list is fine, but a list must have a name for every node.
-            if (1..usize::from(nodes)).contains(&hosts) {
+            if hosts > 0 && hosts < usize::from(nodes) {
                 refuse!(
                     "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"
                 );

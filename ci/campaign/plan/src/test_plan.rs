@@ -87,8 +87,9 @@ impl TestCommand {
     }
 
     /// Returns whether the command may hang unless other commands run too, as a consumer does
-    /// without a producer. Antithesis lets a parallel driver take any time, and does not try it by
-    /// itself, so its author may rely on both. A run therefore tries such commands together, and
+    /// without a producer. A run normally tries each command by itself before the faults.
+    /// Antithesis does not, and lets a parallel driver take any time. So a parallel driver that
+    /// comes in a container may well wait for another. A run tries such commands together, and
     /// allows them to time out.
     pub fn may_need_company(&self) -> bool {
         self.role == TestRole::ParallelDriver && self.is_in_container()
@@ -100,7 +101,9 @@ impl TestCommand {
 pub struct TestPlan {
     pub commands: Vec<TestCommand>,
     pub environment: BTreeMap<String, Template>,
+    /// The number of tests that run at the same time.
     pub parallel: usize,
+    /// The time limit of one execution of a command.
     pub timeout: Duration,
     /// The exit codes with which a test says that it has no result, as when a server does not
     /// respond.
@@ -115,7 +118,8 @@ pub struct TestPlan {
 }
 
 impl TestPlan {
-    /// Finds the commands of the tests, if there are any.
+    /// Finds the commands of the tests, if there are any. Among Antithesis templates, `seed`
+    /// chooses the template and the commands of this run.
     pub fn find(
         system: &SystemPlan,
         load: &LoadPlan,
@@ -148,9 +152,7 @@ impl TestPlan {
         // fewer nodes.
         let words = commands.iter().flat_map(|it| &it.arguments);
         let words = words.chain(table.environment.values());
-        if let Some(manifest) = system.info.manifest()
-            && let Err(why) = manifest.says.check_service_names(words.clone())
-        {
+        if let Err(why) = manifest.says.check_service_names(words.clone()) {
             refuse!("the command of the test: {why}");
         }
         if let Some(node) = words.filter_map(Template::highest_node).max()
@@ -238,7 +240,8 @@ fn find_main_commands(
     template::read(&folder, seed).map_err(|why| usage(manifest.mistake("folder", why)))
 }
 
-/// Returns the command in a `field` of the table `[test]`.
+/// Resolves the command in a `field` of the table `[test]`. Errors use the name of the field, and
+/// reports the name in `name_and_role`.
 fn table_command(
     manifest: &Manifest,
     field: &str,
@@ -293,6 +296,7 @@ fn find_command(
     words: &[Template],
     directory: &Path,
 ) -> Result<TestCommand, String> {
+    // The command runs in `directory`, but the placeholder `{here}` is the manifest's folder.
     let here = manifest.map_or(directory, |it| &it.here);
     let text_of = |word: &Template| word.fill_without_node(here);
     let first = text_of(&words[0]);

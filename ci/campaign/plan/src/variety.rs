@@ -96,9 +96,8 @@ pub fn choose_pressure(
 }
 
 fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
-    // For a workload whose operations the user has defined, its table in the manifest decides. A
-    // table that only adds a checker to a built-in workload (`own` is `Some` there too) changes
-    // nothing.
+    // `own` is the workload's table in the manifest. It decides only if it defines the operations,
+    // and not if it merely adds a checker to a built-in workload.
     match workload.own {
         Some(programs) if workload.has_own_operations() => {
             programs.wants_pressure() && !forbids_extra_load(info)
@@ -144,8 +143,8 @@ pub fn choose_maintenance(
     // scenarios. These may not expect it: a test may read an old revision that a compaction has
     // just removed. In a campaign file with `version = 1`, scenarios leave it on.
     let has_own_steps = !options.scenario.is_empty() && !options.is_first_version();
-    let is_usual = has_commands && !workload.has_only_tests() && !has_own_steps;
-    Ok(options.maintenance.unwrap_or(is_usual))
+    let is_on_by_default = has_commands && !workload.has_only_tests() && !has_own_steps;
+    Ok(options.maintenance.unwrap_or(is_on_by_default))
 }
 
 #[cfg(test)]

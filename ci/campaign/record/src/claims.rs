@@ -3,8 +3,12 @@
 //!
 //! Each invariant says that a *subject* has only one value. A term has one leader (Raft paper,
 //! §5.2), a node has one vote per term (§5.2), an index has one command (§5.4.3), and a transaction
-//! has one decision. Built-in nodes also report their terms, which must never fall below a promised
-//! term (figure 2; Lamport, "Paxos Made Simple", §2.5).
+//! has one decision. So `Claims` keeps the first claim about each subject, and compares later ones
+//! with it.
+//!
+//! Built-in nodes also log their current term, and each term that they *promise*: that a message of
+//! theirs binds them to. A node's term must never fall below its promise, even after a crash
+//! (figure 2; Lamport, "Paxos Made Simple", §2.5).
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -47,21 +51,31 @@ pub struct Claims {
     /// protocols, whose claims are checked without any request from the user. A full table must not
     /// make the verdict of a long run unknown then.
     pub keeps_only_recent: bool,
-    /// For each subject: the hash of its first value, the first claim, and the position of the
-    /// entry if the claim is about an applied entry.
-    first: HashMap<Subject, (u64, Claim, u64)>,
+    first: HashMap<Subject, FirstClaim>,
     /// The highest term that each node has promised.
     promises: BTreeMap<Node, (u64, Claim)>,
     /// The first promise that a node forgot, and the node's later claim of a lower term.
     pub forgotten_promise: Option<[Claim; 2]>,
-    /// True if the lines being read may be from before a node got an empty disk.
+    /// True if the lines being read may be from before a node got an empty disk. The caller sets
+    /// this at the end of a run, when it reads the compressed logs.
     pub are_lines_old: bool,
+    /// True once any node has got an empty disk; see `forget_votes_of`.
     has_forgotten_votes: bool,
+    /// The bytes by which all first values so far exceed `TEXT_LENGTH_MAX`.
     long_value_bytes: usize,
     /// The applied entries of each service. Entries of shards are left out, since a node need not
     /// have every shard.
     applied: BTreeMap<Option<String>, AppliedLines>,
     hasher: RandomState,
+}
+
+/// The first claim about a subject, with which all later ones must agree.
+struct FirstClaim {
+    /// The hash of the whole value, of which `claim` may have only the beginning.
+    hash: u64,
+    claim: Claim,
+    /// The result of `track_applied` for this claim.
+    position: u64,
 }
 
 /// Something that may have only one value, such as the leader of a term.
@@ -165,19 +179,7 @@ impl Claims {
             return;
         }
 
-        // The position of an applied entry among its service's entries. Other claims have none.
-        let mut place = 0;
-        if statement.kind == ClaimKind::Applied && subject.shard.is_none() {
-            let first = self
-                .first
-                .get(&subject)
-                .map(|(_, claim, place)| (claim.node, *place));
-            place = self
-                .applied
-                .entry(subject.service.clone())
-                .or_default()
-                .add(statement.node, first);
-        }
+        let position = self.track_applied(&subject, statement.node);
 
         // For a claim to lead, the value to compare is the node that makes it.
         let hash = match statement.kind {
@@ -196,7 +198,6 @@ impl Claims {
         if self.keeps_only_recent && self.first.len() >= 2 * RECENT_SUBJECTS {
             self.forget_older_half();
         }
-        // Each entry of `first` holds the hash of the first value (`.0`) and its claim (`.1`).
         let is_full = self.first.len() >= SUBJECTS_MAX;
         match self.first.entry(subject) {
             Entry::Vacant(_) if is_full => self.unchecked += 1,
@@ -208,10 +209,14 @@ impl Claims {
                 if self.long_value_bytes > LONG_VALUE_BYTES_MAX {
                     claim.value = excerpt(value, 0);
                 }
-                new.insert((hash, claim, place));
+                new.insert(FirstClaim {
+                    hash,
+                    claim,
+                    position,
+                });
             }
-            Entry::Occupied(known) if known.get().0 != hash => {
-                let mut claims = [known.get().1.clone(), claim()];
+            Entry::Occupied(known) if known.get().hash != hash => {
+                let mut claims = [known.get().claim.clone(), claim()];
                 claims.sort_by_key(|it| it.at);
                 cut_to_difference(&mut claims);
                 let subject = known.key().clone();
@@ -221,6 +226,19 @@ impl Claims {
             }
             Entry::Occupied(_) => {}
         }
+    }
+
+    /// If the subject is an applied entry outside any shard, notes that the node has applied it, to
+    /// measure how far nodes lag. Returns the entry's position among its service's entries, or 0
+    /// for any other subject.
+    fn track_applied(&mut self, subject: &Subject, node: Node) -> u64 {
+        if subject.kind != ClaimKind::Applied || subject.shard.is_some() {
+            return 0;
+        }
+        let first = self.first.get(subject);
+        let first = first.map(|first| (first.claim.node, first.position));
+        let lines = self.applied.entry(subject.service.clone()).or_default();
+        lines.add(node, first)
     }
 
     /// Records a built-in node's line about its term, and checks that the term is not below the
@@ -266,9 +284,9 @@ impl Claims {
     }
 
     fn forget_older_half(&mut self) {
-        let mut times = Vec::from_iter(self.first.values().map(|(_, claim, _)| claim.at));
+        let mut times = Vec::from_iter(self.first.values().map(|first| first.claim.at));
         let median = *times.select_nth_unstable(self.first.len() / 2).1;
-        self.first.retain(|_, (_, claim, _)| claim.at > median);
+        self.first.retain(|_, first| first.claim.at > median);
     }
 
     /// Returns the patterns that have never matched.

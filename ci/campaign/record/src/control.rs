@@ -5,8 +5,13 @@
 //! leftover data. So Tribunal repeats the clients' work on a fresh system, without faults. If that
 //! control fails too, the failure cannot be blamed on the faults.
 //!
-//! The input is the run's `Course`, which holds its observations. The output is an `Experiment`.
-//! Its `LoadCourse` or `SuiteCourse` says how much work the clients had done before the failure.
+//! The input is the run's `Course`: the record of what happened in it. The output is an
+//! `Experiment`, which says what the control repeats, and how much of it:
+//!
+//! - the user's test suite (`SuiteCourse`), if it did not pass again after the heal;
+//! - the load (`LoadCourse`), if the run ended in an outage although all nodes were ready.
+//!
+//! A run that hung without any fault is its own control; see `find_faultless_hang`.
 
 use std::time::Duration;
 
@@ -35,8 +40,8 @@ const FURTHER_EXECUTIONS: u32 = 9;
 /// The part of a run that a control repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Experiment {
-    /// The user's test suite. It has not passed since a fault, which may have cut its clean-up
-    /// short.
+    /// The user's test suite, which has not passed since a fault. The fault may have interrupted
+    /// the suite's clean-up, and its leftover data may fail all later executions.
     Suite(SuiteCourse),
     /// The load. The nodes are ready but do not serve, perhaps because of a rate limit or a long
     /// queue.
@@ -77,7 +82,8 @@ pub enum ControlOutcome {
     /// No control was made, because the run itself had no fault. Its system hung, and stayed hung
     /// after the clients had stopped.
     StayedHung,
-    /// As for `StayedHung`, but the system recovered once the clients had stopped.
+    /// No control was made, because the run itself had no fault. Its system hung, but recovered
+    /// once the clients had stopped. So the load may be to blame.
     CameBack,
     /// The control could not be completed, for this reason.
     Incomplete(String),
@@ -205,17 +211,17 @@ fn ends_in_outage(course: &Course) -> bool {
 
     // Some kind of operation failed for longer than the recovery limit.
     if let Some(lapse) = course.lapse() {
-        // One node hung, and still did in the final reads. Without faults, the other nodes have
-        // served the same load, so a limit on the load does not explain that.
+        // Suppose that a single node hung, and still did in the final reads. If there were no
+        // faults, the other nodes had the same load and served it. So the load is not the cause.
         let has_hung_alone =
             lapse.has_hung && missed_reads.iter().any(|it| Some(it.node) == lapse.node);
         let is_load_ruled_out = has_hung_alone && course.faults.is_empty();
         return !is_load_ruled_out;
     }
-    // No service after the heal, or none from the remaining nodes while a minority was down.
-    course.stuck.is_some()
-        || course
-            .survivors
-            .as_ref()
-            .is_some_and(|it| !it.missing.is_empty())
+    let is_down_after_heal = course.stuck.is_some();
+    // `survivors` is the outcome of the scenario `minority-down`, in which the other nodes must
+    // serve.
+    let survivors = course.survivors.as_ref();
+    let was_down_without_minority = survivors.is_some_and(|it| !it.missing.is_empty());
+    is_down_after_heal || was_down_without_minority
 }

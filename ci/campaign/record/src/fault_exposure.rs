@@ -1,5 +1,16 @@
-//! Counts the operations that met a fault: those sent to a node while it was cut off or paused, or
-//! after its restart. A fault that no operation met says nothing about the system.
+//! Tracks how much the clients of a run did during each fault. A fault that no operation met says
+//! nothing about the system. This file answers two questions:
+//!
+//! 1. How many operations *met* a fault? An operation meets a partition or a pause if it is sent to
+//!    an affected node before the heal. It meets a kill if it is sent to the node after the
+//!    restart, until the first success there. The caller gets `faults_at` when an operation begins,
+//!    and passes them to `record_operation` at its end. `add_to` puts the counts into the report.
+//! 2. Did any operation succeed, at any node, while a fault was in place? If not, the run may have
+//!    tested too little. The caller passes `open_faults` to `record_success` in the same way, and
+//!    `has_success_under` gives the answer.
+//!
+//! A fault is *open* from the nemesis's notice of its beginning until that of its end. It is *in
+//! place* only for a part of that time: from its first effect until its heal begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,14 +22,13 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_runtime::adapter::Completion;
 
 /// Tracks which operations met each fault. Faults are identified by their position in the schedule.
-/// A fault is *open* from its beginning until its heal.
 #[derive(Default)]
 pub struct FaultExposure {
     faults: BTreeMap<u64, ExposedFault>,
     /// Faults that an operation could still meet.
     current: BTreeSet<u64>,
-    /// The nodes that get clients, if the system also has nodes without clients. Any operation may
-    /// depend on a node without clients.
+    /// The nodes that get clients, in a system of several services or containers. Its other nodes,
+    /// such as a database, get none. `None` in any other system.
     client_nodes: Option<Vec<String>>,
 }
 
@@ -27,20 +37,25 @@ struct ExposedFault {
     /// The nodes that the fault affects. Empty if it affects all nodes.
     nodes: Vec<String>,
     is_open: bool,
+    /// The number of operations that met the fault.
     operations: u64,
     /// The completion times of the successful operations that met the fault, in nanoseconds since
     /// the run began.
-    answered: Vec<u64>,
+    met_successes_ns: Vec<u64>,
     /// The start and end of each successful operation, at any node, that began while the fault was
     /// open.
-    successes: Vec<(Duration, Duration)>,
+    successes_while_open: Vec<(Duration, Duration)>,
 }
 
 impl ExposedFault {
     /// Returns whether an operation on one of the fault's nodes would meet it now. A fault that
     /// ends processes is met after the restart, and any other fault while it is open.
     fn is_exposed(&self) -> bool {
-        self.is_open != self.kind.ends_processes()
+        if self.kind.ends_processes() {
+            !self.is_open
+        } else {
+            self.is_open
+        }
     }
 }
 
@@ -68,8 +83,8 @@ impl FaultExposure {
             nodes,
             is_open: true,
             operations: 0,
-            answered: Vec::new(),
-            successes: Vec::new(),
+            met_successes_ns: Vec::new(),
+            successes_while_open: Vec::new(),
         };
         let fault = self.faults.entry(notice.fault).or_insert(fault);
         fault.is_open = notice.edge == Edge::Begin;
@@ -92,6 +107,7 @@ impl FaultExposure {
         !self.faults.is_empty()
     }
 
+    /// Returns the names of the kinds of all open faults.
     pub fn active_kinds(&self) -> Vec<String> {
         let open = self.current().filter(|(_, fault)| fault.is_open);
         let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
@@ -99,8 +115,9 @@ impl FaultExposure {
     }
 
     /// Returns whether a fault on the network or on another node is in place. The harness asks this
-    /// when a node exits, because the node may have given up for lack of its peers. A fault with an
-    /// empty list of nodes counts only if it is on the network.
+    /// when a node exits, because the node may have given up for lack of its peers. A fault that
+    /// counts as affecting all nodes names no other node, so it counts only if it is on the
+    /// network.
     pub fn may_lack_peers(&self, node: &str) -> bool {
         let mut open = self.current().filter(|(_, fault)| fault.is_open);
         open.any(|(_, fault)| {
@@ -120,7 +137,7 @@ impl FaultExposure {
     pub fn record_success(&mut self, open: &[u64], invoked: Duration, completed: Duration) {
         for id in open {
             if let Some(fault) = self.faults.get_mut(id) {
-                fault.successes.push((invoked, completed));
+                fault.successes_while_open.push((invoked, completed));
             }
         }
     }
@@ -134,7 +151,7 @@ impl FaultExposure {
             let until = Duration::from_nanos(*in_place.end());
 
             let fault = self.faults.get(&report.id);
-            let mut successes = fault.iter().flat_map(|fault| &fault.successes);
+            let mut successes = fault.iter().flat_map(|fault| &fault.successes_while_open);
             successes.any(|(invoked, completed)| from <= *invoked && *completed <= until)
         })
     }
@@ -156,7 +173,7 @@ impl FaultExposure {
             };
             fault.operations += 1;
             if matches!(completion, Completion::Ok(_)) {
-                fault.answered.push(at.as_nanos() as u64);
+                fault.met_successes_ns.push(at.as_nanos() as u64);
                 // The first success after a restart ends the exposure to that fault.
                 if !fault.is_open {
                     self.current.remove(id);
@@ -171,10 +188,10 @@ impl FaultExposure {
         let Some(fault) = self.faults.get(&report.id) else {
             return (0, 0);
         };
-        let felt = time_in_place(report);
+        let in_place = time_in_place(report);
         // A kill is met only after the restart, so all of its successes count.
-        let counts = |at: &&u64| fault.kind.ends_processes() || felt.contains(at);
-        let served = fault.answered.iter().filter(counts).count();
+        let counts = |at: &&u64| fault.kind.ends_processes() || in_place.contains(at);
+        let served = fault.met_successes_ns.iter().filter(counts).count();
         (fault.operations, served as u64)
     }
 

@@ -1,6 +1,10 @@
 //! Counts completed operations during a run, for progress lines, the final table and the checks of
 //! liveness.
 //!
+//! Each completed operation is reported twice: to `record`, which counts it by its name, its phase
+//! and the active faults, and to `record_at_node`, which counts it for the node that it was sent
+//! to. The main phases are the load, with its faults, and the final reads after it.
+//!
 //! The meter also tracks *outages*: times in which clients tried and no operation succeeded. It has
 //! one `OutageLog` for the whole cluster, one for reads and one for writes. Their methods are:
 //!
@@ -11,8 +15,8 @@
 //!
 //! The last one is for operations that hang. Say that writes succeed at 1.0 s and at 1.6 s, and
 //! nothing completes in between. Perhaps no client tried. But then a write that was sent at 1.1 s
-//! times out. So a client was waiting from 1.1 s to 1.6 s. That can lengthen the longest outage,
-//! and changes nothing else.
+//! times out. So a client was waiting from 1.1 s to 1.6 s, and that was an outage after all. Such a
+//! late discovery counts only towards the length of the longest outage.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -46,31 +50,33 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 /// without it.
 const REFUSALS_DIVISOR: u64 = 5;
 
+/// The outcomes of the operations in one phase, or under one condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
     pub counts: OpCounts,
-    /// The same, without the operations that are `refusable`.
-    expected: OpCounts,
+    /// The same, without the operations that a healthy system may refuse.
+    unrefusable: OpCounts,
 }
 
 impl PhaseCounts {
     /// Returns the successful share of the operations that a healthy system would not refuse.
     pub fn availability(self) -> Option<f64> {
-        let total = self.expected.total();
+        let total = self.unrefusable.total();
         if total == 0 {
             return None;
         }
-        Some(self.expected.ok as f64 / total as f64)
+        Some(self.unrefusable.ok as f64 / total as f64)
     }
 
     fn add(&mut self, sample: &OpSample<'_>) {
         self.counts.add(sample.completion);
         if !sample.refusable {
-            self.expected.add(sample.completion);
+            self.unrefusable.add(sample.completion);
         }
     }
 }
 
+/// The outcomes of the operations with one name.
 struct OpStats {
     counts: OpCounts,
     ok_latency_us: Histogram<u32>,
@@ -80,7 +86,9 @@ struct OpStats {
 /// The responses to the operations that were sent to a node.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOutcomes {
+    /// The number of results, and of refusals that the workload expects, such as that of a lock.
     pub successes: u64,
+    /// The number of other definite failures. An unknown outcome counts as neither.
     pub errors: u64,
     pub last_error: String,
 }
@@ -115,6 +123,7 @@ pub struct LoadMeter {
     pub load_writes: u64,
 }
 
+/// A completed operation.
 pub struct OpSample<'a> {
     pub f: &'a str,
     pub is_write: bool,
@@ -142,9 +151,11 @@ impl LoadMeter {
     pub fn record(&mut self, sample: &OpSample<'_>) {
         self.all.add(sample.completion);
         self.timeouts += u64::from(sample.is_timeout());
-        // `last_responses` needs to know of the first fault too, so it holds the flag.
+
+        // The flag for the first fault is in `last_responses`, which uses it too.
         self.last_responses.has_had_fault |= sample.conditions != [NO_FAULT];
-        if !self.last_responses.has_had_fault && !sample.refusable && sample.phase <= Phase::Load {
+        let is_before_faults = !self.last_responses.has_had_fault && sample.phase <= Phase::Load;
+        if is_before_faults && !sample.refusable {
             self.before_faults.add(sample.completion);
         }
 
@@ -154,22 +165,24 @@ impl LoadMeter {
             tally.or_default().add(sample);
         }
 
-        let operations = self.by_f.entry(sample.f.to_owned());
-        let operations = operations.or_insert_with(|| OpStats {
-            counts: OpCounts::default(),
-            ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
-                .expect("the bounds are in order"),
-            errors: ErrorTally::default(),
-        });
+        let stats = self
+            .by_f
+            .entry(sample.f.to_owned())
+            .or_insert_with(|| OpStats {
+                counts: OpCounts::default(),
+                ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
+                    .expect("the bounds are in order"),
+                errors: ErrorTally::default(),
+            });
 
-        operations.counts.add(sample.completion);
+        stats.counts.add(sample.completion);
         match sample.completion {
             Completion::Ok(_) => {
                 let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
-                operations.ok_latency_us.saturating_record(us);
+                stats.ok_latency_us.saturating_record(us);
             }
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
-                operations.errors.add(why);
+                stats.errors.add(why);
             }
         }
 
@@ -273,6 +286,7 @@ impl LoadMeter {
     /// Returns the outages of a load that lasts until now, cut to the span of the load.
     pub fn outages_in(&self, load: Range<Duration>) -> Vec<Range<Duration>> {
         let ended = self.outages.ended().iter().copied();
+        // The time since the last success is an outage too, if it is long enough.
         let open = (self.outages.open_since().unwrap_or(load.start), load.end);
 
         let all = ended.chain([open]);
@@ -326,11 +340,12 @@ impl LoadMeter {
 
     /// Returns the names of up to `most` operations, those with the most successes first.
     pub fn most_frequent(&self, most: usize) -> Vec<String> {
-        let some = self.by_f.iter().filter(|(_, it)| it.counts.ok > 0);
-        let mut some: Vec<(u64, &String)> = some.map(|(f, it)| (it.counts.ok, f)).collect();
-        some.sort_unstable_by(|one, other| other.cmp(one));
-        let some = some.into_iter().take(most);
-        some.map(|(_, f)| f.clone()).collect()
+        let successful = self.by_f.iter().filter(|(_, it)| it.counts.ok > 0);
+        let mut ranking: Vec<(u64, &String)> =
+            successful.map(|(f, it)| (it.counts.ok, f)).collect();
+        ranking.sort_unstable_by(|one, other| other.cmp(one));
+        let top = ranking.into_iter().take(most);
+        top.map(|(_, f)| f.clone()).collect()
     }
 
     pub fn by_fault(&self) -> Vec<Availability> {

@@ -3,14 +3,14 @@
 //!
 //! The *kinds* are reads, writes, and each operation by its name, such as `cas`. A *stretch* is a
 //! time without faults. The run reports every request, response, fault and heal to `RecoveryRule`,
-//! which keeps a `Debt` for each demand of the rule:
+//! which has a `Debt` for each demand of the rule:
 //!
 //! - one for each kind and node, such as "n2 must serve writes";
 //! - one for each kind at the whole cluster, such as "some node must serve writes".
 //!
-//! A debt always exists, and its *age* is the time for which its requests have been failing. A
-//! success *pays* it, which resets the age to zero. A debt that gets as old as the limit is a
-//! `Lapse`, which is a violation.
+//! A debt works like a watchdog timer. Its *age* is the time for which its requests have been
+//! failing, which is zero in a healthy system. A success *pays* it, which resets the age. A debt
+//! that gets as old as the limit is a `Lapse`, which is a violation.
 //!
 //! ```text
 //!   fault ──┤ a stretch begins
@@ -27,8 +27,16 @@
 //! schedule, in the final reads, and in a control run without faults. It also holds for the
 //! remaining nodes while a minority is down, if the contract promises that; see `Absence`.
 //!
-//! After a heal, the run also uses the debts to wait until the system works again; see `awaited`.
-//! During that wait it can send *probes*, which are cheap requests of its own.
+//! After a heal, the run also uses the debts to wait until the system works again. During that wait
+//! it can send *probes*, which are cheap requests of its own.
+//!
+//! The methods of `RecoveryRule` come in this order:
+//!
+//! 1. The `note_…` methods record events, in an `Account` for each kind and node.
+//! 2. `apply` looks for a lapse.
+//! 3. `begin_wait` and `awaited` serve the wait after a heal.
+//! 4. `debts` computes the debts from the accounts, for both 2 and 3. Debts are not stored.
+//! 5. `has_roles` and its helpers interpret the baselines.
 
 mod account;
 mod debt;
@@ -67,6 +75,7 @@ const IDLE_DIVISOR: u32 = 3;
 pub struct RecoveryTerms {
     /// The number of nodes with clients. They are numbered from 1.
     pub nodes: Node,
+    /// The recovery limit before the first fault.
     pub limit: Duration,
     /// The limit once there has been a fault. A restart may be allowed more time.
     pub limit_after_faults: Duration,
@@ -86,6 +95,7 @@ pub struct RecoveryTerms {
 #[derive(Clone)]
 pub struct Absence {
     pub away: Vec<Node>,
+    /// The recovery limit while these nodes are away.
     pub limit: Duration,
     /// True if a remaining node may send its clients to another node.
     pub may_refuse: bool,
@@ -109,7 +119,9 @@ pub enum Response<'a> {
 /// A request that the rule has seen.
 pub struct Request {
     node: Node,
+    /// The kinds under which the request counts, such as "write" and `cas`.
     kinds: Vec<OperationKind>,
+    /// The serial number of the request, which shows whether it was sent before a heal or a wait.
     number: u64,
 }
 
@@ -128,13 +140,16 @@ pub struct RecoveryRule {
     /// the requests since the last success. `unanswered` has those since the last response, even if
     /// that was an error.
     accounts: BTreeMap<OperationKind, BTreeMap<Node, Account>>,
+    /// The serial number of the next request.
     next_request: u64,
+    /// The time of the first success at any node.
     first_success: Option<Duration>,
     /// The nodes that have served anything.
     joined: BTreeSet<Node>,
     open_faults: BTreeSet<u64>,
     has_had_fault: bool,
     absence: Option<Absence>,
+    /// The first lapse that `apply` has found.
     lapse: Option<Lapse>,
 }
 
@@ -277,8 +292,10 @@ impl RecoveryRule {
         // One outage makes several debts age: "no node serves writes", "n2 serves no writes", "n2
         // serves no `cas`". The broadest describes it best, and `debts` lists that first. But they
         // begin a moment apart, so a narrower one may reach the limit first. So take the first debt
-        // that is at least close to the limit, and wait until that one reaches it. Ignore debts
-        // whose few failures may be bad luck.
+        // that is within a quarter of the limit, and wait until that one reaches it.
+        //
+        // A healthy system refuses some requests too. Ignore a debt whose failures are so few that,
+        // at the rate of its baseline, they may be bad luck.
         let limit = self.limit();
         let mut debts = self.debts(now).into_iter();
         let broadest = debts.find(|it| it.is_beyond_chance() && it.age() >= limit * 3 / 4);
@@ -316,7 +333,7 @@ impl RecoveryRule {
                 .is_some_and(|number| number >= start.first_request);
             !is_paid_since_start
                 && self.is_worth_a_wait(debt)
-                && now < self.next_try_by(debt, start)
+                && now < self.wait_deadline(debt, start)
         });
         debts
     }
@@ -344,8 +361,9 @@ impl RecoveryRule {
         !kind.is_named() || RARE_DIVISOR * of_kind >= reads + writes
     }
 
-    /// Returns the time until which another request for this debt can be expected.
-    fn next_try_by(&self, debt: &Debt, start: WaitStart) -> Duration {
+    /// Returns the time until which the run waits for another request for this debt.
+    /// `Duration::MAX` means until the debt is paid or lapses, and zero means not at all.
+    fn wait_deadline(&self, debt: &Debt, start: WaitStart) -> Duration {
         // A request is sure to come if every node has writers, if any node will do, or if a probe
         // can pay the debt.
         let has_client = self.terms.has_writers_everywhere
@@ -401,6 +419,7 @@ impl RecoveryRule {
         }
 
         let by_node = &self.accounts[kind];
+        // A node that refused this kind in its baseline may serve it after a failover.
         let may_any_serve =
             self.has_roles() || by_node.values().any(|it| it.baseline.has_only_refused());
         // A node has had no request for a while, and gets no probes of this kind in their place.
@@ -481,8 +500,8 @@ impl RecoveryRule {
             ..
         } = &self.terms;
         // If fewer than two nodes responded before the faults, roles cannot be ruled out.
-        let is_unseen = self.count_responding(probe) < 2;
-        *nodes > 1 && (*has_standbys || is_unseen || !self.is_served_everywhere(probe))
+        let is_baseline_too_thin = self.count_responding(probe) < 2;
+        *nodes > 1 && (*has_standbys || is_baseline_too_thin || !self.is_served_everywhere(probe))
     }
 
     pub fn has_served(&self, kind: &OperationKind) -> bool {
@@ -546,6 +565,7 @@ impl RecoveryRule {
         self.open_faults.is_empty() || self.absence.is_some()
     }
 
+    /// Returns the longest pause between requests that does not reset a debt's age.
     fn idle_max(&self) -> Duration {
         self.limit() / IDLE_DIVISOR
     }

@@ -9,13 +9,17 @@
 //!    only clients, one of them has had a result during a fault (`faults_without_result`).
 //!
 //! The third demand applies only if the run had a fault during which a correct system can be
-//! expected to serve. These faults are not of that sort:
+//! expected to serve. `leaves_chance_to_serve` rules out these faults:
 //!
 //! - faults on the processes or disks of at least half of the nodes;
-//! - kills of a node that the contract needs, and among several services any fault on such a node;
-//! - any fault, if a user's protocol promises progress only with all its nodes;
+//! - among several services, a fault on their connections, or on a node that the contract needs;
 //! - `membership`, `upgrade`, `transfer` and `compact`, which may be over before the next
 //!   operation.
+//!
+//! For operations, but not for the user's tests, `is_service_expected` also rules out these:
+//!
+//! - a kill, unless the contract promises service without the killed nodes;
+//! - any fault, if a user's protocol promises progress only with all its nodes.
 
 use std::collections::BTreeSet;
 
@@ -45,8 +49,8 @@ pub fn operations_without_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<Stri
 }
 
 /// Returns the nodes of a third-party system that have responded only with errors, except
-/// followers. Clients of built-in systems follow redirects, so there the final reads find such a
-/// node.
+/// followers. In a built-in system, clients follow redirects to other nodes, so the check of such a
+/// node is left to the final reads.
 pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMeter) -> Vec<Node> {
     if !must_every_node_serve(info, workload) {
         return Vec::new();
@@ -86,7 +90,7 @@ pub fn untested_faults<'a>(
     }
     let effective = faults.iter().filter(|fault| fault.effective);
     effective
-        .filter(|fault| can_serve_under(system, fault))
+        .filter(|fault| is_service_expected(system, fault))
         .collect()
 }
 
@@ -114,7 +118,7 @@ pub fn faults_without_result<'a>(
 
 /// Returns whether clients can expect a response while this fault lasts. Otherwise the fault tests
 /// only the recovery, as the kill of a single node does.
-fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
+fn is_service_expected(system: &SystemPlan, fault: &FaultReport) -> bool {
     let is_promised = || system.serves_without(&nodes_hit(fault));
     leaves_chance_to_serve(system, fault)
         && (!fault.fault.ends_processes() || is_promised())
@@ -151,8 +155,8 @@ fn leaves_chance_to_serve(system: &SystemPlan, fault: &FaultReport) -> bool {
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
-        // An upgrade may be over as quickly. A longer load gives other faults further chances, but
-        // an upgrade cannot be repeated.
+        // An upgrade may be over as quickly. The load could go on until another kind of fault meets
+        // an operation, but a run has only one upgrade.
         _ if fault.fault == FaultKind::Upgrade => false,
         // All nodes keep running under a fault of the network.
         FaultScope::Links | FaultScope::Packets => true,

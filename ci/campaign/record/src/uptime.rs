@@ -3,13 +3,18 @@
 //! does not help, the verdict is unknown.
 //!
 //! An *outage* is a time in which clients tried and no operation succeeded. A fault *explains* an
-//! outage from its own beginning until the cluster has had time to recover from it. Unexplained
-//! outages are listed separately, because they may be a bug.
+//! outage from the fault's beginning until the cluster has had time to recover from it. Say that a
+//! fault lasts from second 2 to second 4, and recovery may take 5 seconds. An outage from second 3
+//! to second 12 is then explained until second 9. Its *unexplained part*, from 9 to 12, is listed
+//! separately, because it may be a bug. Very short outages need no explanation.
 //!
-//! An outage counts as down time unless it is one of these:
+//! An outage counts as down time either with its whole length, or not at all:
 //!
-//! - a short one away from any fault, such as a garbage collection;
-//! - an explained one, in a run that expects outages under its faults; see `LoadUptime::measure`.
+//! 1. If it has an unexplained part, it counts.
+//! 2. Otherwise, if it overlaps a fault, it counts too. The exception is a run that is down under
+//!    its faults by design; see `expects_outages`.
+//! 3. Any other outage does not count. It is short, like a garbage collection, or it begins while
+//!    the cluster recovers from a healed fault.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -21,19 +26,20 @@ use tribunal_terminal::units::Time;
 use super::fault_times::fault_window;
 use super::meter::LoadMeter;
 
-/// The time of service that is enough for any load. It is half of a default load.
+/// A cluster that has served for this long was tested enough, however long the load is. This is
+/// half the length of a default load.
 const SERVED_ENOUGH: Duration = Duration::from_secs(10);
 
 /// Most systems elect a leader and serve again within this time.
 const RECOVERY_USUAL: Duration = Duration::from_secs(5);
 
-/// The shortest outage that needs an explanation. A garbage collection or a slow sync can cause a
-/// shorter one.
-const UNEXPLAINED_MIN: Duration = Duration::from_secs(1);
+/// No outage, and no rest of one, needs an explanation if it is shorter than this. A garbage
+/// collection or a slow sync can cause such a pause.
+const HARMLESS_PAUSE: Duration = Duration::from_secs(1);
 
-/// Slow clients and slow operations also cause outages that need no explanation. Such an outage may
-/// last `REQUEST_GAPS` mean gaps between requests, plus `SLOW_OPERATIONS` of the slowest
-/// operations.
+/// A slow load has longer pauses between successes, which need no explanation either. Such a pause
+/// may last `REQUEST_GAPS` times the mean gap between requests, plus `SLOW_OPERATIONS` times the
+/// median latency of the slowest kind of operation.
 const REQUEST_GAPS: u32 = 10;
 const SLOW_OPERATIONS: u32 = 3;
 
@@ -59,8 +65,10 @@ pub struct LoadUptime {
 pub struct OutageCauses {
     /// The span of each fault from its beginning until its heal, in the order of their beginnings.
     pub faults: Vec<Span>,
+    /// The time after its heal for which a fault still explains an outage.
     pub recovery: Duration,
-    /// The shortest time that needs an explanation.
+    /// The shortest outage that needs an explanation under this run's load. At least
+    /// `HARMLESS_PAUSE`.
     pub unexplained_min: Duration,
 }
 
@@ -72,17 +80,21 @@ impl LoadUptime {
         faults: &[FaultReport],
         load: Span,
     ) -> LoadUptime {
-        // The user's test commands take their time, and may have their only result after the heal.
+        // If the load consists only of the user's test commands, a long time without a success is
+        // normal. A slow command may have its only result after the heal.
         if plan.load.workload.has_only_tests() {
             return LoadUptime::without_outages(length(&load));
         }
 
-        // The cluster must serve for half of the time, or a quarter if the user set `--time`. That
-        // user may want a short run with many faults. `can_grow` is true if there is no `--time`.
-        let divisor = if plan.time.can_grow { 2 } else { 4 };
+        // The cluster must serve for half of the planned time, or for `SERVED_ENOUGH` if that is
+        // less. A user who sets `--time` may want a short run with many faults, so a quarter takes
+        // the place of the half.
+        let has_fixed_time = !plan.time.can_grow;
+        let divisor = if has_fixed_time { 4 } else { 2 };
         let mut planned = plan.time.length.0;
         if plan.load.workload.has_jobs() {
-            // A workload that submits jobs to a job queue ends with its last fault.
+            // A workload that submits jobs to a job queue ends with its last fault, which may be
+            // before the planned time.
             planned = planned.min(length(&load));
         }
 
@@ -94,12 +106,7 @@ impl LoadUptime {
 
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
-            // Two sorts of run are down for much of the time by design, so their explained outages
-            // do not count. A system of several services rightly serves nothing while its only
-            // database is away. In a *paced* run, each fault waits only until the cluster serves
-            // again, and then takes it down at once.
-            let expects_outages = plan.system.info.is_composed() || plan.is_paced();
-            if expects_outages && causes.unexplained_part(&outage).is_none() {
+            if expects_outages(plan) && causes.unexplained_part(&outage).is_none() {
                 continue;
             }
             uptime.add_outage(&outage, &causes);
@@ -107,6 +114,7 @@ impl LoadUptime {
         uptime
     }
 
+    /// Returns the uptime of a load of this length, with no outage and no required time of service.
     pub fn without_outages(load: Duration) -> LoadUptime {
         LoadUptime {
             load,
@@ -117,6 +125,8 @@ impl LoadUptime {
         }
     }
 
+    /// Records the unexplained part of an outage. Counts the whole outage as down time if it has
+    /// such a part, or overlaps a fault.
     pub fn add_outage(&mut self, outage: &Span, causes: &OutageCauses) {
         let unexplained = causes.unexplained_part(outage);
         if causes.has_fault_during(outage) || unexplained.is_some() {
@@ -148,7 +158,7 @@ impl OutageCauses {
         OutageCauses {
             faults,
             recovery: time_to_recover(plan),
-            unexplained_min: UNEXPLAINED_MIN.max(usual_gap),
+            unexplained_min: HARMLESS_PAUSE.max(usual_gap),
         }
     }
 
@@ -157,15 +167,16 @@ impl OutageCauses {
         faults.any(|fault| outage.start <= fault.end && fault.start < outage.end)
     }
 
-    /// Returns the end of an outage that no fault explains, if that part is long enough to matter.
+    /// Returns the last part of an outage, which no fault explains. `None` if the outage or that
+    /// part is too short to matter.
     fn unexplained_part(&self, outage: &Span) -> Option<Span> {
         if length(outage) < self.unexplained_min {
             return None;
         }
 
-        // Follow the chain of faults from the start of the outage. Each explains it until the
-        // cluster has had time to recover. A fault that begins well after the explained part breaks
-        // the chain.
+        // Several faults in a row can explain one outage. Each extends the explained part until the
+        // cluster has had time to recover from it. But if the outage has gone on unexplained for
+        // `unexplained_min` before the next fault begins, that fault comes too late to explain it.
         let mut explained_until = outage.start;
         for fault in &self.faults {
             if fault.start >= explained_until.saturating_add(self.unexplained_min) {
@@ -176,13 +187,22 @@ impl OutageCauses {
         }
 
         let rest = explained_until..outage.end;
-        // The whole outage had to exceed the usual gaps of this load. Its rest only has to reach
-        // the fixed minimum.
-        if length(&rest) < UNEXPLAINED_MIN {
+        // `unexplained_min` has shown that the outage is more than a usual pause of this load. So
+        // the lower, fixed limit is enough for its rest.
+        if length(&rest) < HARMLESS_PAUSE {
             return None;
         }
         Some(rest)
     }
+}
+
+/// Returns whether the run is down for much of its time by design. There are two such runs:
+///
+/// - A system of several services rightly serves nothing while its only database is away.
+/// - In a *paced* run, each fault waits only until the cluster serves again, and then takes it down
+///   at once.
+fn expects_outages(plan: &Plan) -> bool {
+    plan.system.info.is_composed() || plan.is_paced()
 }
 
 /// Returns how long after a heal the cluster may still be down because of the fault.
@@ -193,11 +213,11 @@ fn time_to_recover(plan: &Plan) -> Duration {
         return plan.recovery_limit();
     }
 
-    // Take the longest of: the usual time, four election timeouts (`blocked_after` is two),
-    // `--recovery`, the system's promise, and the start of its slowest service.
+    let two_election_timeouts = plan.system.blocked_after();
+    let recovery_flag = plan.faults.draw.recovery.unwrap_or_default().0;
     RECOVERY_USUAL
-        .max(2 * plan.system.blocked_after())
-        .max(plan.faults.draw.recovery.unwrap_or_default().0)
+        .max(2 * two_election_timeouts)
+        .max(recovery_flag)
         .max(plan.system.promised_recovery())
         .max(plan.faults.slowest_start())
 }
@@ -205,7 +225,8 @@ fn time_to_recover(plan: &Plan) -> Duration {
 /// Returns a longer `--recovery` than the run's, as advice for the user. Only random faults have
 /// that flag.
 fn better_recovery(plan: &Plan) -> Option<Time> {
-    if !plan.faults.is_drawn() {
+    let has_random_faults = plan.faults.is_drawn();
+    if !has_random_faults {
         return None;
     }
     let current = plan.faults.draw.recovery.unwrap_or_default().0;

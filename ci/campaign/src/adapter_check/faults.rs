@@ -1,4 +1,13 @@
-//! Checks that each fault can be injected and healed, and that the nodes can be stopped.
+//! The steps of `tribunal adapter check` that disturb the nodes. That command tries out a user's
+//! manifest and driver, so that their mistakes show before a real run. These steps check that each
+//! fault can be injected and healed, and that the nodes can be stopped.
+//!
+//! A step returns a line for the user (`about`), perhaps with a `note` on something suspicious. It
+//! fails with `refuse!` if something is certainly wrong.
+//!
+//! `run.entry` describes the workload. Its `is_answer` accepts a success, or a refusal that the
+//! workload expects, such as that of a lock that is taken. Clients are addressed by an `index` from
+//! 0, which is one less than the number of their node.
 
 use std::time::Duration;
 
@@ -25,9 +34,11 @@ const BLOCKED_AFTER: Duration = Duration::from_millis(800);
 /// The time in which a resumed node easily handles the requests in its sockets.
 const LATE_WRITE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Pauses the node `last` of a service with this many `nodes`. The result has a note if the driver
-/// gave up or other clients had to wait. While the leader is paused, all clients may wait. So the
-/// note is dropped if the pause of another node does not repeat it.
+/// Pauses `last`, the last node of a service with this many `nodes`. The result has a note if the
+/// driver gave up, or if other clients had to wait.
+///
+/// But `last` may be the leader, without which all clients may wait. So after a note, this pauses
+/// the node before it too, and keeps the note only if that pause gives one again.
 pub async fn check_pauses(
     cluster: &LiveCluster,
     last: Node,
@@ -91,7 +102,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     //
     // A `fail` that took a noticeable time suggests that the driver gave up waiting.
     let has_given_up = has_failed && write_time > BLOCKED_AFTER / 4;
-    // With a single node, all clients wait.
+    // If n1 itself is paused, as in a system of one node, the probe has to wait.
     let is_blocked = paused > 1 && probe_time > BLOCKED_AFTER;
     let note = if has_given_up {
         Some(format!(
@@ -118,8 +129,6 @@ async fn connect_client(run: &RunState, index: usize) -> Box<dyn Client> {
     let (_, mut client) = run.client(index);
     let probe = run.workload().probe();
     let completion = client.invoke(&probe).await;
-    // `run.entry` describes the workload. An answer is a success, or a refusal that the workload
-    // expects, such as that of a lock that is taken.
     if run.entry.is_answer(&completion) && client.answered_by() == client.node() {
         return client;
     }
@@ -163,8 +172,14 @@ pub async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<
     Ok(format!("{killed}; {recovery}"))
 }
 
-/// Describes how long a restarted node took to serve or to become a standby. Returns an error if it
-/// is not that far yet.
+/// Describes how long a restarted node took to recover. It has recovered if it answers a probe. A
+/// node that is ready and refuses the probe has recovered too, in three cases:
+///
+/// 1. It serves other keys, as a shard does.
+/// 2. The system has standbys.
+/// 3. Only the leader serves in this system, and the node is a follower.
+///
+/// Otherwise returns an error, and the caller asks again.
 async fn describe_recovery(
     cluster: &LiveCluster,
     node: Node,
@@ -173,19 +188,19 @@ async fn describe_recovery(
     let run = &cluster.run;
     let readiness = cluster.ready(node).await;
     let sent_at = Instant::now();
-    let answered = match readiness {
+    let completion = match readiness {
         Ok(()) if run.entry.has_only_tests() => Completion::Ok(Value::Null),
         Ok(()) => send_probe(run, node).await,
         Err(why) => Completion::Fail(why),
     };
     let time = HumanTime(began.elapsed());
-    if run.entry.is_answer(&answered) {
+    if run.entry.is_answer(&completion) {
         return Ok(format!("it served again {time} after its restart"));
     }
 
-    let outcome = format!("a request {}", describe(&answered));
+    let outcome = format!("a request {}", describe(&completion));
     let is_refusal =
-        matches!(answered, Completion::Fail(_)) && !has_timed_out(&answered, sent_at.elapsed());
+        matches!(completion, Completion::Fail(_)) && !has_timed_out(&completion, sent_at.elapsed());
     if !is_refusal || cluster.ready(node).await.is_err() {
         return Err((node, outcome));
     }
@@ -235,12 +250,12 @@ async fn probe_all(run: &RunState) -> LastResponses {
 
 /// Lists the nodes with files that the fault `damage` could hit.
 pub fn check_damage(cluster: &LiveCluster, files: &[String]) -> StepResult {
-    let has_some = |node: &Node| {
+    let has_damageable_files = |node: &Node| {
         let data = cluster.damageable(*node);
         data.is_some_and(|data| data.found().is_ok_and(|found| !found.is_empty()))
     };
     let files = files.join(", ");
-    let nodes = cluster.nodes().into_iter().filter(has_some);
+    let nodes = cluster.nodes().into_iter().filter(has_damageable_files);
     let nodes: Vec<String> = nodes.map(node_name).collect();
 
     if nodes.is_empty() {
@@ -323,8 +338,10 @@ fn choose_write(run: &RunState) -> (Invocation, Option<Invocation>) {
 
 /// Returns an operation that changes the state, or the probe if the workload generates none.
 fn some_write(run: &RunState) -> Invocation {
+    const TRIES: usize = 100;
+
     let mut workload = run.workload();
-    let mut drawn = (0..100).map(|_| workload.next(0));
+    let mut drawn = (0..TRIES).map(|_| workload.next(0));
     let found = drawn.find(|asked| {
         if run.entry.has_own_operations() {
             return run.entry.is_write(asked);
@@ -335,7 +352,7 @@ fn some_write(run: &RunState) -> Invocation {
     found.unwrap_or_else(|| workload.probe())
 }
 
-/// Performs a read that is not recorded.
+/// Sends the workload's probe to a node, without recording it.
 pub async fn send_probe(run: &RunState, node: Node) -> Completion {
     let probe = run.workload().probe();
     run.invoke(usize::from(node) - 1, &probe).await

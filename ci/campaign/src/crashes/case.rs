@@ -18,8 +18,12 @@
 //! 3. `Zeros` can also leave zeros in place of appended data.
 //! 4. `Posix` loses whatever POSIX does not guarantee.
 //!
-//! The user chooses one (`asked`). The `model` of a crash or a case is the least one that allows
-//! its disk.
+//! The user chooses one, which is `run.model`, or `chosen_model` here. The `model` of a crash or a
+//! case is the least one that allows its disk. So under `Posix`, a disk that has lost nothing still
+//! has the model `Kill`.
+//!
+//! `CrashCase::new` builds a case. `is_like` groups the cases with one cause, `size` ranks them,
+//! and `show` prints one.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -91,11 +95,13 @@ pub enum CrashPhase {
 /// The changes to files that were not yet durable at a crash.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct UnsafeChanges {
+    /// The calls in order, each with its fate and its description.
     calls: Vec<(Fate, String)>,
     /// The positions in `calls` of the calls whose loss affects a file's name, size or attribute,
     /// but no data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost_metadata: Vec<usize>,
+    /// The files with unsynced writes, each with the number of those that were lost.
     #[serde(default)]
     files: Vec<UnsyncedFile>,
 }
@@ -113,6 +119,7 @@ pub struct CrashCase {
     pub model: DiskModel,
     #[serde(default)]
     pub phase: CrashPhase,
+    /// The changes at the first crash.
     #[serde(flatten)]
     changes: UnsafeChanges,
     /// The changes of the recovery, if a second crash interrupted it.
@@ -143,8 +150,14 @@ pub struct CrashCase {
 }
 
 impl Violation {
-    /// Returns the words of the violation's sentence that have no digit, for comparing violations.
-    fn words(&self) -> impl Iterator<Item = &str> {
+    /// Returns true if the nodes gave a wrong response, and false if they refused to serve.
+    fn is_wrong_response(&self) -> bool {
+        self.witness.is_some()
+    }
+
+    /// Returns the words by which refusals are compared. Words with digits, such as offsets and
+    /// numbered files, differ between disks that fail for one reason.
+    fn words_without_digits(&self) -> impl Iterator<Item = &str> {
         let words = self.says.split_whitespace();
         words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
     }
@@ -152,11 +165,12 @@ impl Violation {
 
 impl UnsafeChanges {
     /// Collects the calls to show for a crash: the unsynced ones, and under `--kill` the last few.
-    fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
+    fn at(recording: &Recording, crash: &CrashState, chosen_model: DiskModel) -> UnsafeChanges {
         let mut calls = Vec::new();
         let mut lost_metadata = Vec::new();
-        for (place, call) in recording.calls[..crash.call].iter().enumerate() {
-            let is_recent = asked == DiskModel::Kill && place + CALLS_OF_KILL >= crash.call;
+        for (call_index, call) in recording.calls[..crash.call].iter().enumerate() {
+            let is_recent =
+                chosen_model == DiskModel::Kill && call_index + CALLS_OF_KILL >= crash.call;
             // A call's `steps` are its single changes to files, such as one for each page of a
             // write.
             let changes_files = !call.steps.is_empty();
@@ -243,20 +257,22 @@ impl UnsafeChanges {
 }
 
 impl CrashCase {
+    /// Builds the case of a `violation` after the crashes of `scenario`. `before` is the history up
+    /// to the first crash.
     pub fn new(
         run: &RecordedRun,
         scenario: Scenario,
         before: History,
         violation: Violation,
     ) -> CrashCase {
-        let (recording, asked) = (&run.recording, run.model);
+        let (recording, chosen_model) = (&run.recording, run.model);
         let phase = match scenario.second {
             Some(_) => CrashPhase::Recovery,
             None if scenario.is_in_first_start(recording) => CrashPhase::FirstStart,
             None => CrashPhase::Workload,
         };
 
-        let changes = UnsafeChanges::at(recording, &scenario.first, asked);
+        let changes = UnsafeChanges::at(recording, &scenario.first, chosen_model);
         let event = describe_crash(run, recording, &scenario.first, &changes);
         let last_write = acknowledged_writes(&before, run.plan.load.workload).last();
         let mut crash = match phase {
@@ -265,7 +281,7 @@ impl CrashCase {
         };
         let mut recovery = None;
         if let Some((recording, second)) = &scenario.second {
-            let changes = recovery.insert(UnsafeChanges::at(recording, second, asked));
+            let changes = recovery.insert(UnsafeChanges::at(recording, second, chosen_model));
             let event = describe_crash(run, recording, second, changes);
             crash += &format!("\nDuring the recovery, {event}.");
         }
@@ -273,7 +289,7 @@ impl CrashCase {
         let model = scenario.model(recording);
         // The two possible excuses for a refusal; see `is_counted`. They are proved later.
         let is_before_any_write = phase != CrashPhase::Workload && last_write.is_none();
-        let has_excusable_zeros = model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let has_excusable_zeros = model == DiskModel::Zeros && chosen_model != DiskModel::Posix;
         let may_refuse = is_before_any_write || has_excusable_zeros;
 
         let (last_recording, last) = scenario.last(recording);
@@ -289,7 +305,7 @@ impl CrashCase {
             changes,
             recovery,
             count: 1,
-            is_counted: violation.witness.is_some() || !may_refuse,
+            is_counted: violation.is_wrong_response() || !may_refuse,
             excuse: None,
             violation,
             follows_a_write: last_write.is_some(),
@@ -310,8 +326,12 @@ impl CrashCase {
     /// Replaces the violation with that of another start on the same disk. Drops the excuse unless
     /// the new violation is the same refusal.
     pub fn replace_violation(&mut self, violation: Violation) {
-        self.is_counted |= violation.witness.is_some();
-        if self.is_counted || !violation.words().eq(self.violation.words()) {
+        self.is_counted |= violation.is_wrong_response();
+        let has_same_words = || {
+            let old_words = self.violation.words_without_digits();
+            violation.words_without_digits().eq(old_words)
+        };
+        if self.is_counted || !has_same_words() {
             self.excuse = None;
         }
         self.violation = violation;
@@ -328,10 +348,10 @@ impl CrashCase {
         }
 
         let (own, others) = (&self.violation, &other.violation);
-        match (&own.witness, &others.witness) {
+        match (own.is_wrong_response(), others.is_wrong_response()) {
             // One loss shows up as many kinds of anomaly, so only the damaged files distinguish
             // causes.
-            (Some(_), Some(_)) => {
+            (true, true) => {
                 let (own_files, other_files) = (self.damaged_files(), other.damaged_files());
                 let are_nested =
                     own_files.is_subset(&other_files) || other_files.is_subset(&own_files);
@@ -339,13 +359,13 @@ impl CrashCase {
                     && self.phase == other.phase
                     && own.is_after_second_kill == others.is_after_second_kill
             }
-            (None, None) => {
+            (false, false) => {
                 // Neither disk served, so compare the circumstances and the wording of the
                 // failures.
                 let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
                 is_first_start(self) == is_first_start(other)
                     && self.follows_a_write == other.follows_a_write
-                    && own.words().eq(others.words())
+                    && own.words_without_digits().eq(others.words_without_digits())
             }
             _ => false,
         }
@@ -362,7 +382,7 @@ impl CrashCase {
     /// cases that count, then those without an excuse, with one crash, in the least disk model, and
     /// with few and early changes.
     pub fn size(&self) -> impl Ord + use<> {
-        let size = self.origin.as_ref().map(|(scenario, _)| {
+        let disk_rank = self.origin.as_ref().map(|(scenario, _)| {
             let crash = scenario
                 .second
                 .as_ref()
@@ -376,7 +396,7 @@ impl CrashCase {
             self.excuse.is_some(),
             self.phase,
             self.model,
-            size,
+            disk_rank,
         )
     }
 
@@ -391,7 +411,7 @@ impl CrashCase {
                 "The first restart answered correctly. This came only after a second kill:"
             )?;
         }
-        if is_detailed && violation.witness.is_some() {
+        if is_detailed && violation.is_wrong_response() {
             writeln!(
                 text,
                 "{}\n\n{}\n",
@@ -431,6 +451,8 @@ impl CrashCase {
         writeln!(text)
     }
 
+    /// Returns the last sentence of a case: its excuse, or the kind of failure that leaves its
+    /// disk.
     fn conclusion(&self) -> &'static str {
         if let Some(excuse) = self.excuse {
             return excuse.describe();
@@ -439,7 +461,7 @@ impl CrashCase {
             _ if !self.is_counted => {
                 "Undecided: the node may have a reason to refuse this disk, but that is not proved."
             }
-            DiskModel::Kill if self.violation.witness.is_none() => {
+            DiskModel::Kill if !self.violation.is_wrong_response() => {
                 "The recovery is wrong: it fails with nothing lost, so a kill is enough."
             }
             DiskModel::Kill => {
@@ -465,41 +487,42 @@ fn describe_crash(
     crash: &CrashState,
     changes: &UnsafeChanges,
 ) -> String {
-    let name_at = |place: usize| node_name(node_at(recording.calls[place].node));
-    // A service can also lose power just before another service syncs. It makes no call of its own
-    // then, so the recording has a marker in its name. Skip the marker, and describe the time by
-    // the other service's sync.
+    let name_at = |call_index: usize| node_name(node_at(recording.calls[call_index].node));
+    // Every crash comes before some entry of the crashing node in the recording. A service can also
+    // lose power just before another service syncs, without any call of its own. The recording then
+    // has a placeholder entry for it. Skip that, and describe the time by the other service's sync.
     let next_call = recording.next_real_call(crash.call);
-    let mut moment = describe_moment(recording, next_call, run.model);
+    let mut when = describe_moment(recording, next_call, run.model);
 
     let are_all_killed = run.plan.system.info.is_composed() && crash.model == DiskModel::Kill;
     // Name the node of the call if it may not be the node that crashed.
     if (are_all_killed || next_call != crash.call) && !recording.is_phase_end(next_call) {
-        moment += &format!(" at {}", name_at(next_call));
+        when += &format!(" at {}", name_at(next_call));
     }
     if are_all_killed {
-        return format!("all services were killed {moment}");
+        return format!("all services were killed {when}");
     }
 
     let node = name_at(crash.call);
     if run.model == DiskModel::Kill {
-        return format!("{node} was killed {moment}");
+        return format!("{node} was killed {when}");
     }
     let loss = changes.describe_loss();
-    format!("the power of {node} failed {moment}{loss}")
+    format!("the power of {node} failed {when}{loss}")
 }
 
-/// Describes when a crash came: at the end of a phase, or before a call.
-fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
-    let call = &recording.calls[place];
-    // The recording has three phases: the first start, the workload and the shutdown. `start_calls`
-    // is the number of calls in the first. After it, count only from the beginning of the workload.
-    let workload_began = recording.start_calls.filter(|start| *start <= place);
-    let earlier = workload_began.unwrap_or(0)..place;
+/// Describes when a crash came, as in "before sync 3 (…)" or "at the end of the workload".
+fn describe_moment(recording: &Recording, call_index: usize, chosen_model: DiskModel) -> String {
+    let call = &recording.calls[call_index];
+    // A recording has three parts: the first start, the workload and the shutdown. An entry for
+    // each node marks the end of each part (`is_phase_end`). `start_calls` is the number of calls
+    // in the first part. Once the workload has begun, syncs are counted from its beginning.
+    let workload_began = recording.start_calls.filter(|start| *start <= call_index);
+    let earlier = workload_began.unwrap_or(0)..call_index;
     let mut earlier_of_node = earlier.filter(|earlier| recording.calls[*earlier].node == call.node);
 
-    if recording.is_phase_end(place) {
-        let moment = match workload_began {
+    if recording.is_phase_end(call_index) {
+        let when = match workload_began {
             None => "as soon as it served",
             // The workload has ended before, so this is the end of the shutdown.
             Some(_) if earlier_of_node.any(|earlier| recording.is_phase_end(earlier)) => {
@@ -507,10 +530,10 @@ fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> Str
             }
             Some(_) => "at the end of the workload",
         };
-        return moment.to_owned();
+        return when.to_owned();
     }
 
-    if asked == DiskModel::Kill {
+    if chosen_model == DiskModel::Kill {
         return format!("before `{}`", call.text);
     }
     let syncs = earlier_of_node.filter(|earlier| recording.calls[*earlier].is_sync);

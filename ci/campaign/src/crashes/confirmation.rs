@@ -7,8 +7,9 @@
 //!
 //! - If they fail again, with a wrong response or by not serving, the case counts.
 //! - If they work, the verdict is unknown.
-//! - If there is no time for the second try, the case counts with a note. The exception is a
-//!   shortened wait that ran out, which makes the verdict unknown.
+//! - If there is no time for the second try, the case counts, and the report notes that it was seen
+//!   only once. But if the only violation was that a shortened wait ran out, the nodes may just
+//!   have been slow. The verdict is then unknown.
 
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel};
@@ -21,7 +22,8 @@ use super::scenario::Scenario;
 use super::trial::TrialCluster;
 
 impl TrialCluster {
-    /// Restarts on the disk of a case, and puts the result into the report.
+    /// Restarts on the disk of a *case*, which is a violation with the crash that caused it. Adds
+    /// the case to the report, or makes the verdict unknown.
     pub async fn confirm(
         &mut self,
         case: CrashCase,
@@ -37,18 +39,19 @@ impl TrialCluster {
             return Ok(());
         }
 
-        // Try the same crash with nothing lost first. If that goes wrong too, the losses are not to
-        // blame.
+        // The crash may have lost unsynced writes, unless it was a plain kill. Then first try the
+        // same crash with nothing lost. If that goes wrong too, the losses are not to blame, and
+        // the report gets this simpler case.
         let intact = Scenario::of(CrashState::with_nothing_lost(scenario.first.call));
-        let mut suspects = vec![scenario];
+        let mut candidates = vec![scenario];
         if scenario.first.model != DiskModel::Kill {
-            suspects.insert(0, &intact);
+            candidates.insert(0, &intact);
         }
 
-        // Set if the last try timed out on an overloaded host.
+        // The kind of overload, if the last try timed out on an overloaded host.
         let mut shortage = None;
-        for suspect in suspects {
-            let mut disk = run.trial_disk(suspect);
+        for candidate in candidates {
+            let mut disk = run.trial_disk(candidate);
             // Some damage shows only at the next recovery. So kill the nodes after their responses,
             // and start them again.
             disk.starts_twice = true;
@@ -56,22 +59,25 @@ impl TrialCluster {
             // the full limits.
             self.slowest = None;
             self.catch_up_time = Default::default();
+            // There is no result if the user interrupts the command, or its time is up.
             let Some(restart) = self.restart_on(&disk).await? else {
                 self.add_unconfirmed(case, report);
                 return Ok(());
             };
-            if let Some(mut again) = run
-                .judge(suspect, &restart, report)?
+            if let Some(mut repeated) = run
+                .judge(candidate, &restart, report)?
                 .filter(|it| it.is_counted)
             {
-                again.count = case.count;
-                report.add(again);
+                // Keep the number of crashes in which the search saw this kind of violation.
+                repeated.count = case.count;
+                report.add(repeated);
                 return Ok(());
             }
             shortage = restart.failure.and_then(|failure| failure.shortage);
         }
 
-        // A checker that was stopped at the deadline has found nothing, which refutes nothing.
+        // The violation has not shown again. That means nothing if the deadline has stopped the
+        // checkers before they could find it.
         if are_checkers_stopped() {
             self.add_unconfirmed(case, report);
             return Ok(());
@@ -89,7 +95,7 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Puts back a case that had no time for its second try. The case counts, unless the nodes
+    /// Reports a case that had no time for its second try. The case counts, unless the nodes
     /// may only have been slow.
     fn add_unconfirmed(&self, case: CrashCase, report: &mut CrashReport) {
         let cause = if self.interrupt.is_signalled() {
@@ -108,7 +114,8 @@ impl TrialCluster {
         let why = format!(
             "{cause} before a slow restart got all of `limits.restart`, which needs {limit} more: {says}"
         );
-        // Add a note as well, since the verdict shows no reason if another case counts.
+        // If another case counts, the verdict is invalid, and `unknown` is not shown. So add a note
+        // as well.
         report.notes.push(why);
         report.unknown = Some(format!(
             "{cause} before a slow restart was confirmed; add {limit} to --for"

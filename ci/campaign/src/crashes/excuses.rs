@@ -5,13 +5,18 @@
 //! verdict invalid. But a careful store may refuse some damage on purpose. For example, a file's
 //! new size can reach the disk before its data, so that a log ends in zeros.
 //!
-//! An `Excuse` names such damage. To prove it, the nodes start on a *control*, which is the same
-//! disk without that damage:
+//! An `Excuse` names such damage. There are two: those zeros, and a start that was cut short before
+//! any write was acknowledged. To prove an excuse, the nodes start on a *control*, which is the
+//! same disk without that damage. For the zeros, that goes like this:
 //!
 //! - If they serve there, the zeros were the reason. The refusal is shown, but does not count.
 //! - If they fail there too, the zeros excuse nothing. Perhaps the real cause is an empty file `id`
 //!   that was never synced. The control is then a violation of its own.
 //! - If the control decides nothing, the verdict is unknown.
+//!
+//! For the unfinished start, the control is the data folder from before the first start. No crash
+//! of the workload leaves that disk, so a failure there is no violation, and the verdict is
+//! unknown.
 
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording};
@@ -67,14 +72,16 @@ fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
         return Scenario::of(first_without_zeros);
     };
 
-    // The recovery was recorded on the files of the first crash, so those files must not change. If
-    // they have zeros, only the second crash can lose its zeros.
+    // The second crash interrupts a recovery, which was recorded on the files that the first crash
+    // left. So those files must stay as they are. If they have zeros, the control keeps them, and
+    // removes only the zeros of the second crash.
     let files = |crash| run.disk_after(crash).fingerprints(&run.folders);
     let has_zeros = scenario.first.model == DiskModel::Zeros
         && files(&first_without_zeros) != files(&scenario.first);
     Scenario {
-        // A crash can be marked `Zeros` although its files have none. Take the version without that
-        // mark then, or a refusal of the control would claim the same excuse.
+        // The first crash can be marked `Zeros` although its files have none. The version without
+        // that mark then has the same files, so take it. With the mark, a refusal on the control
+        // would claim the same excuse again, and so would not count.
         first: if has_zeros {
             scenario.first.clone()
         } else {
@@ -86,21 +93,21 @@ fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
 
 impl CrashReport {
     /// Adds a refusal according to the result of its control. `has_served` says whether the nodes
-    /// served there, and `control` is the violation there, if any.
+    /// served there, and `violation_on_control` is what went wrong there, if anything.
     pub fn add_with_control(
         &mut self,
         mut refusal: CrashCase,
         has_served: bool,
-        control: Option<CrashCase>,
+        violation_on_control: Option<CrashCase>,
     ) {
         // The claimed excuse is the one that could apply. `refusal.excuse` is set once it is
         // proved.
         let excuse = refusal.claimed_excuse();
-        let is_proved = match (excuse, control) {
+        let is_proved = match (excuse, violation_on_control) {
             // A disk without zeros is an ordinary disk, so its violation is reported in place of
             // the refusal.
-            (Excuse::Zeros, Some(control)) if control.is_counted => return self.add(control),
-            (_, control) => has_served && control.is_none(),
+            (Excuse::Zeros, Some(violation)) if violation.is_counted => return self.add(violation),
+            (_, violation) => has_served && violation.is_none(),
         };
 
         if !is_proved {

@@ -3,9 +3,9 @@
 //!
 //! The command has recorded the file operations of a workload. It now restarts the nodes on many
 //! *disks*, each the files that a crash could have left. A shared `Search` hands out this work as
-//! [`Job`]s.
+//! [`Job`]s. So a `Job` is one task, but "jobs" in flags, folder names and the report are clusters.
 //!
-//! The cluster whose workload was recorded works on the calling thread. Each other cluster has a
+//! The cluster whose workload was recorded works on the calling thread. Each *extra* cluster has a
 //! thread with a [`PrivateMachine`], which has its own mounts and network. There, a folder such as
 //! `job-2` is mounted over the run's folder. So all clusters see the same paths and addresses, and
 //! any of them can start on any disk.
@@ -35,7 +35,7 @@ use crate::block_on;
 /// The most clusters without `--jobs`. Each needs memory for all its nodes.
 const DEFAULT_MAX: usize = 8;
 
-/// The time after which the other clusters start, without `--jobs`. A search that ends sooner would
+/// The time after which the extra clusters start, without `--jobs`. A search that ends sooner would
 /// not repay their set-up.
 const DEFAULT_DELAY: Duration = Duration::from_secs(2);
 
@@ -50,22 +50,27 @@ pub struct JobCount {
 }
 
 /// The state that all clusters share.
-struct Jobs<'a, 'run> {
+struct SharedWork<'a, 'run> {
     run: &'run RecordedRun,
     search: Mutex<Search<'run>>,
     status: &'a StatusLine,
+    /// Set when the first cluster has finished, or an extra one has had an error during its work.
     is_over: watch::Sender<bool>,
+    /// The time that each extra cluster waits before it starts.
     delay: Duration,
-    /// The folder of the run, and the address of a node.
+    /// The folder of the run.
     folder: PathBuf,
+    /// The address of a node of the first cluster. Each extra cluster takes the same block of
+    /// loopback addresses, in its own network.
     address: IpAddr,
+    /// The writes and reads that test the nodes after each restart.
     requests: Vec<Request>,
     interrupt: Interrupt,
 }
 
 impl JobCount {
-    /// Returns the number of clusters that keeps the cores busy, if a restart takes this time and
-    /// this processor time.
+    /// Returns the number of clusters that keeps the cores busy, if a restart takes `time`, and
+    /// computes for `cpu_time` of that.
     pub fn to_fill_cores(time: Duration, cpu_time: Duration) -> JobCount {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let per_core = time.div_duration_f64(cpu_time.max(Duration::from_millis(1)));
@@ -84,7 +89,7 @@ pub fn work_through<'run>(
     count: JobCount,
     status: &StatusLine,
 ) -> anyhow::Result<Search<'run>> {
-    let jobs = Jobs {
+    let jobs = SharedWork {
         run: search.run,
         search: Mutex::new(search),
         status,
@@ -114,7 +119,7 @@ pub fn work_through<'run>(
     Ok(jobs.search.into_inner())
 }
 
-impl Jobs<'_, '_> {
+impl SharedWork<'_, '_> {
     /// Takes jobs from the search and runs them on one cluster, until the search is over.
     async fn work(&self, cluster: &mut TrialCluster) -> anyhow::Result<()> {
         while !*self.is_over.borrow() {
@@ -139,7 +144,8 @@ impl Jobs<'_, '_> {
             }
 
             let mut search = self.search.lock();
-            // `is_set` is also true after the deadline of `--for`, which leaves the verdict alone.
+            // A signal such as Ctrl-C makes the verdict unknown. The deadline of `--for` only ends
+            // the work. `is_set` is true in both cases.
             if self.interrupt.is_signalled() {
                 search.report.unknown = Some("interrupted".to_owned());
             }
@@ -162,9 +168,9 @@ impl Jobs<'_, '_> {
                 Ok(())
             }
         };
-        // Only a further thread enters the private machine. There, `job_folder` is mounted over its
-        // own parent, and so cannot be reached by its path. This thread stays outside, and can
-        // remove it afterwards.
+        // Inside the private machine, `job_folder` is mounted over its own parent, and so cannot be
+        // reached by its path. So a new thread enters the machine. This thread stays outside, and
+        // can remove the folder afterwards.
         let joined = thread::scope(|threads| threads.spawn(work).join());
         let _ = fs::remove_dir_all(&job_folder);
 
@@ -181,6 +187,7 @@ impl Jobs<'_, '_> {
         machine.context("create namespaces")
     }
 
+    /// Starts an extra cluster and works with it. Gives up the start if the search ends first.
     async fn start_and_work(&self, machine: PrivateMachine) -> anyhow::Result<()> {
         let mut is_over = self.is_over.subscribe();
         let started = tokio::select! {
@@ -202,7 +209,7 @@ impl Jobs<'_, '_> {
         }
     }
 
-    /// Starts a further cluster. Tests it on the disk at the end of the workload with nothing lost,
+    /// Starts an extra cluster. Tests it on the disk at the end of the workload with nothing lost,
     /// so that a broken set-up is not mistaken for a violation.
     async fn start_cluster(&self, machine: PrivateMachine) -> anyhow::Result<TrialCluster> {
         sleep(self.delay).await;
@@ -230,7 +237,7 @@ impl Jobs<'_, '_> {
         Ok(cluster)
     }
 
-    /// Notes in the report, only once, that a further cluster has failed.
+    /// Notes in the report, only once, that an extra cluster could not start.
     fn note_dropout(&self, error: &anyhow::Error) {
         let mut search = self.search.lock();
         if !search.report.has_dropout && !self.interrupt.is_set() {

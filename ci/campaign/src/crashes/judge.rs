@@ -5,7 +5,14 @@
 //! checker checks the whole. A lost write then shows up as a stale read. Nodes that do not serve at
 //! all are a violation too.
 //!
-//! A result that proves neither is a *doubt*, which makes the verdict unknown.
+//! `CrashReport::judge` takes these steps, and stops at the first violation:
+//!
+//! 1. `judge_answers` checks the responses, first with a built-in checker (`run_checker`), and then
+//!    with the user's own checker, if there is one (`run_own_check`).
+//! 2. `judge_failure` looks at why the nodes did not serve, if they did not.
+//!
+//! A step may be unable to decide. It then records its reason, a *doubt*, in the report's field
+//! `unknown`, which makes the verdict unknown.
 
 use tribunal_checker::Verdict;
 use tribunal_checker::checkers::Checker;
@@ -29,27 +36,29 @@ use super::scenario::Scenario;
 use super::trial::{Restart, RestartFailure};
 
 /// Chooses a checker under which a read must see all acknowledged writes. Under a weak isolation
-/// level, a lost commit would pass as a stale read, so such a level is raised.
-fn checker(plan: &Plan) -> Option<Checker> {
+/// level, a lost commit would pass as a stale read, so such a level is raised. Returns `None` if no
+/// built-in checker checks the workload's history.
+///
+/// A `Judge` says how a workload is checked. `plan.checks.judge` is the one that the user chose.
+fn checker_against_stale_reads(plan: &Plan) -> Option<Checker> {
     // Keep a register model that is weaker than linearizability. Only `regular` and `safe` get this
     // far, and both forbid stale reads. `crashes` has refused the others at its start.
     if let Judge::History(checker @ Checker::Weaker { .. }) = plan.checks.judge {
         return Some(checker);
     }
 
-    // This is the workload's default, while `plan.checks.judge` has the level that the user chose.
-    let judge = plan.load.workload.judge_of_run();
-    let is_strict = plan.checks.judge == judge.at_level("strict-serializable");
-    // Use strict serializability if the system promises it. With one client, transactions never
-    // overlap, so any system can meet it. Otherwise use strong snapshot isolation, which also
-    // forbids stale reads.
-    let can_be_strict = is_strict || plan.load.concurrency == 1;
-    let judge = match judge {
-        Judge::History(Checker::Level(_)) if can_be_strict => judge.at_level("strict-serializable"),
-        Judge::History(Checker::Level(_)) => judge.at_level("strong-snapshot-isolation"),
-        _ => judge,
+    // For transactions, use strict serializability if the system promises it. With one client,
+    // transactions never overlap, so any system can meet it. Otherwise use strong snapshot
+    // isolation, which also forbids stale reads.
+    let default = plan.load.workload.judge_of_run();
+    let strict = default.at_level("strict-serializable");
+    let can_be_strict = plan.checks.judge == strict || plan.load.concurrency == 1;
+    let raised = match default {
+        Judge::History(Checker::Level(_)) if can_be_strict => strict,
+        Judge::History(Checker::Level(_)) => default.at_level("strong-snapshot-isolation"),
+        _ => default,
     };
-    match judge {
+    match raised {
         Judge::History(checker) => Some(checker),
         Judge::Detection | Judge::OwnCheck | Judge::Tests | Judge::Properties => None,
     }
@@ -60,16 +69,17 @@ fn checker(plan: &Plan) -> Option<Checker> {
 /// is gone, although no client has received it. A dequeue that lost its response in any other way
 /// leaves a doubt.
 fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
-    let mut strict = history.clone();
-    // Treat dequeues that ended with an unknown outcome as failed. Those that the crash cut off
-    // stay open.
-    for event in &mut strict.events {
+    // The checker excuses one missing element for each dequeue of unknown outcome. A dequeue that
+    // the crash cut off has no completion at all, while the others have ended as `info`. Mark those
+    // others as failed. If the history is still not invalid, the crash is excuse enough.
+    let mut only_crash_excuses = history.clone();
+    for event in &mut only_crash_excuses.events {
         if event.f == DEQUEUE && event.kind == Kind::Info {
             event.kind = Kind::Fail;
         }
     }
 
-    let verdict = total_queue::check(&strict)?.verdict;
+    let verdict = total_queue::check(&only_crash_excuses)?.verdict;
     Ok(!matches!(verdict, Verdict::Invalid(_)))
 }
 
@@ -100,10 +110,10 @@ impl CrashReport {
         // On some disks the nodes are killed again after their responses, and start a second time.
         // Check the starts in order, so that wrong responses of the first start are reported before
         // anything that the second did.
-        let mut seen = Vec::new();
+        let mut events_so_far = Vec::new();
         for (start, answers) in restart.answers.iter().enumerate() {
-            seen.extend_from_slice(answers);
-            if let Some(mut violation) = self.judge_answers(plan, before, &seen)? {
+            events_so_far.extend_from_slice(answers);
+            if let Some(mut violation) = self.judge_answers(plan, before, &events_so_far)? {
                 violation.is_after_second_kill = start > 0;
                 return Ok(Some(violation));
             }
@@ -121,10 +131,10 @@ impl CrashReport {
             shortage,
         } = restart.failure.as_ref()?;
 
-        // The harness makes io_uring and asynchronous I/O fail, because it cannot record their
-        // writes. That may be why the node did not serve. But if the same happened during the
-        // recording, the report has it as a note already. The node served then, so it can do
-        // without these calls.
+        // The harness blocks io_uring and asynchronous I/O, because it cannot record their writes.
+        // `refusal` is a note that a node has asked for them, which may be why it did not serve.
+        // But if the report has this note already, the node also asked while the workload was
+        // recorded. It served then, so it can do without these calls.
         if let Some(refusal) = restart.refusal
             && !self.notes.iter().any(|note| note == refusal)
         {
@@ -140,6 +150,7 @@ impl CrashReport {
             return None;
         }
 
+        // If a start has given responses, then the failed start was the second.
         let is_after_second_kill = !restart.answers.is_empty();
         let mut says = why.clone();
         if is_after_second_kill {
@@ -154,29 +165,38 @@ impl CrashReport {
         })
     }
 
-    /// Checks the history `before` the crash together with the clients' events `after` the restart.
+    /// Checks the history `before` the crash together with the clients' events `after` the restart,
+    /// which are the *final reads*. With an empty `after`, this checks the recorded workload by
+    /// itself, before any crash is tried.
     pub fn judge_answers(
         &mut self,
         plan: &Plan,
         before: &History,
         after: &[Event],
     ) -> anyhow::Result<Option<Violation>> {
-        let all = history_across(before, after, plan.load.workload);
-        if let Some(violation) = self.run_checker(plan, &all, !after.is_empty())? {
+        let combined = history_across(before, after, plan.load.workload);
+        let has_final_reads = !after.is_empty();
+        if let Some(violation) = self.run_checker(plan, &combined, has_final_reads)? {
             return Ok(Some(violation));
         }
         // The user's checker may rely on final reads, which only a restart has.
-        if after.is_empty() {
+        if !has_final_reads {
             return Ok(None);
         }
-        self.run_own_check(plan, &all)
+        self.run_own_check(plan, &combined)
     }
 
-    fn run_own_check(&mut self, plan: &Plan, all: &History) -> anyhow::Result<Option<Violation>> {
+    /// Runs the user's own checker on a history, if there is such a program.
+    fn run_own_check(
+        &mut self,
+        plan: &Plan,
+        combined: &History,
+    ) -> anyhow::Result<Option<Violation>> {
         let Some(programs) = plan.load.workload.own else {
             return Ok(None);
         };
-        let Some(check) = own_check::check_history(programs, all, plan.checks.timeout.0)? else {
+        let Some(check) = own_check::check_history(programs, combined, plan.checks.timeout.0)?
+        else {
             return Ok(None);
         };
 
@@ -201,28 +221,28 @@ impl CrashReport {
         }
     }
 
-    /// Runs the workload's checker on a history. Without final reads a checker may be unable to
-    /// decide, which is no doubt, since the restarts make up for it.
+    /// Runs the workload's built-in checker on a history.
     fn run_checker(
         &mut self,
         plan: &Plan,
-        all: &History,
+        combined: &History,
         has_final_reads: bool,
     ) -> anyhow::Result<Option<Violation>> {
-        let Some(checker) = checker(plan) else {
+        let Some(checker) = checker_against_stale_reads(plan) else {
             return Ok(None);
         };
         // Keep the history's own meaning of nil, and leave the algorithm to the checker.
         let (meaning_of_nil, algorithm) = (None, None);
-        let judged = checker.judge(all, meaning_of_nil, algorithm, plan.checks.limits());
+        let judged = checker.judge(combined, meaning_of_nil, algorithm, plan.checks.limits());
+        // The checker may have called the user's model. Report a mistake of that program first.
         plan.load.check_own_programs()?;
-        let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
+        let judged = judged.map_err(|error| history::misfit_error(&error, combined))?;
 
         let context = diagnosis::Context {
             ends_at_rest: has_final_reads,
             ..diagnosis::Context::NONE
         };
-        let (kind, says, anomalies) = match diagnosis::diagnose(all, &judged, context) {
+        let (kind, says, anomalies) = match diagnosis::diagnose(combined, &judged, context) {
             Some(found) => (
                 Some(found.headline.kind),
                 found.headline.text,
@@ -230,18 +250,25 @@ impl CrashReport {
             ),
             None => (None, judged.about.clone(), Anomalies::default()),
         };
-        // An undecided check is a doubt, unless it is about a queue and the crash explains it.
+
+        // An unknown verdict is a doubt, with two exceptions. Without final reads it is expected,
+        // and the same operations are checked again after the restarts, with such reads. And a
+        // queue may lack elements only because of the crash.
         let is_undecided = judged.reason.is_some();
         let is_queue = matches!(checker, Checker::Drained | Checker::Delivered(_));
-        if is_undecided && has_final_reads && !(is_queue && does_crash_explain_missing(all)?) {
-            self.add_doubt(judged.reason);
+        if is_undecided && has_final_reads {
+            let is_explained = is_queue && does_crash_explain_missing(combined)?;
+            if !is_explained {
+                self.add_doubt(judged.reason);
+            }
         }
+
         Ok(judged.witness.map(|(witness, shown)| Violation {
             kind,
             says,
             witness: Some(witness),
             broken_keys: judged.broken,
-            large_values: large_values::first_remark(&anomalies, all, plan),
+            large_values: large_values::first_remark(&anomalies, combined, plan),
             shown: if anomalies.are_complete {
                 anomalies.show("", output::Detail::Summary, output::width())
             } else {

@@ -42,7 +42,14 @@ use super::{SearchOptions, targets};
 
 impl TrialCluster {
     /// Records the workload, and the shutdown after it. Returns `None`, with the reason in
-    /// `report`, if the verdict is unknown.
+    /// `report`, if the verdict is unknown. That happens in four cases:
+    ///
+    /// 1. The time is up during the workload.
+    /// 2. The recorder has missed a change to a file.
+    /// 3. No nodes can be chosen to lose power.
+    /// 4. Crashes of this run would prove nothing (`why_unusable`).
+    ///
+    /// `self.model` is the disk model, which says what a crash can lose.
     pub async fn record(
         &mut self,
         options: &SearchOptions,
@@ -247,8 +254,9 @@ async fn perform_workload(live: &LiveCluster, clients: u16, wanted: u32) -> anyh
     perform_writes(&live.run, clients, done..wanted, wanted).await
 }
 
-/// Performs operations until this part of all writes has taken effect, or none does for a long time.
-/// Returns the number of writes so far.
+/// Performs operations until the number of writes that took effect has grown from `part.start` to
+/// `part.end`, or until it stands still for a long time. Returns that number. `wanted` is only for
+/// the progress line.
 async fn perform_writes(
     run: &Arc<RunState>,
     clients: u16,
@@ -291,10 +299,10 @@ async fn run_worker(
     let (mut process, mut client) = run.client(node);
     while writes.load(Relaxed) < until && run.entry.failure().is_none() {
         let invocation = run.workload().next(worker);
-        let done = run.perform(process, client.as_mut(), &invocation).await?;
-        run.workload().observe(worker, &invocation, &done);
+        let completion = run.perform(process, client.as_mut(), &invocation).await?;
+        run.workload().observe(worker, &invocation, &completion);
 
-        match done {
+        match completion {
             Completion::Ok(_) if run.entry.is_write(&invocation) => {
                 writes.fetch_add(1, Relaxed);
             }

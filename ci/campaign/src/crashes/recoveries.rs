@@ -21,9 +21,11 @@ use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording}
 
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
-/// A recovery gets one disk for each crash point, and this many more. A crash point has several
-/// disks for each unsynced change, such as one that loses only it and one that keeps only it. This
-/// number covers all of them for a point with seven changes, and leaves time for other recoveries.
+/// A recovery gets one disk for each crash point, and this many more in total.
+///
+/// Each unsynced change at a point gives several disks, such as one that loses only that change and
+/// one that keeps only it. This number is enough for one point with seven unsynced changes, and
+/// still leaves time for other recoveries.
 const MORE_DISKS: usize = 50;
 
 /// The most disks of one recovery or first start, since they all wait in memory. `initdb` has a
@@ -66,28 +68,30 @@ struct CrashKind {
 pub struct Recoveries {
     model: DiskModel,
     seed: u64,
-    /// The positions of the nodes that may lose power, grouped by service.
+    /// The nodes that may lose power, as their indices in a recording, grouped by service.
     groups: Vec<Vec<usize>>,
+    /// The kinds of crash that have had a recovery queued.
     kinds: HashSet<CrashKind>,
     turns: VecDeque<Turn>,
 }
 
 impl CrashKind {
-    fn of(run: &Recording, crash: &CrashState) -> CrashKind {
+    fn of(recording: &Recording, crash: &CrashState) -> CrashKind {
         let mut unsynced = BTreeSet::new();
-        for call in &run.calls[..crash.call] {
+        for call in &recording.calls[..crash.call] {
             if crash.unsynced.range(call.steps.clone()).next().is_some() {
                 unsynced.insert((without_digits(&call.text), fate_of(call, crash)));
             }
         }
 
-        let first_workload_call = run.start_calls.unwrap_or(0);
+        // The recording begins with the calls of the nodes' first start.
+        let first_workload_call = recording.start_calls.unwrap_or(0);
         CrashKind {
-            next_call: without_digits(&run.calls[crash.call].text),
+            next_call: without_digits(&recording.calls[crash.call].text),
             unsynced,
             has_only_end_of_write: crash.has_torn_start(),
             part: WORKLOAD_PARTS * (crash.call - first_workload_call)
-                / (run.calls.len() - first_workload_call),
+                / (recording.calls.len() - first_workload_call),
         }
     }
 }
@@ -104,20 +108,21 @@ impl Recoveries {
     }
 
     /// Queues crashes of the very first start, which creates the nodes' files.
-    pub fn add_first_start(&mut self, run: &Recording) {
-        let plan = CrashPlan::of_start(run, self.model, self.seed).for_groups(&self.groups);
+    pub fn add_first_start(&mut self, recording: &Recording) {
+        let plan = CrashPlan::of_start(recording, self.model, self.seed).for_groups(&self.groups);
         let disks = limit_crashes(plan).map(Scenario::of);
         self.turns.push_back(Turn::Disks(disks.collect()));
     }
 
     /// Queues the recovery from a crash that the nodes have survived, unless a similar crash is
     /// queued already.
-    pub fn offer(&mut self, run: &Recording, crash: &CrashState) {
-        if self.kinds.insert(CrashKind::of(run, crash)) {
+    pub fn offer(&mut self, recording: &Recording, crash: &CrashState) {
+        if self.kinds.insert(CrashKind::of(recording, crash)) {
             self.turns.push_back(Turn::Unrecorded(crash.clone()));
         }
     }
 
+    /// Queues second crashes during `recovery`, the recorded start after the crash `first`.
     pub fn add_recorded(&mut self, first: &CrashState, recovery: Recording) {
         let recovery = Arc::new(recovery);
         let plan = CrashPlan::new(&recovery, self.model, self.seed).for_groups(&self.groups);

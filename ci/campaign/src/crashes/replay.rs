@@ -21,12 +21,15 @@ use super::report::CrashReport;
 use super::setup::{CrashSetup, enter_network, resolve};
 use super::trial::{self, TrialDisk, WAIT_FACTOR};
 
-/// The contents of the folder of a kept disk.
+/// The contents of a folder such as `DIR/disk-1`, in which `--keep-disks` has saved a disk.
 struct KeptFolder {
+    /// The description of the crash and its violation, from `crash.json`.
     kept: KeptDisk,
+    /// The system and the workload, from the options of the original run.
     plan: Plan,
     /// The history up to the crash.
     before: History,
+    /// The files of the nodes.
     image: DiskImage,
 }
 
@@ -41,11 +44,11 @@ impl KeptFolder {
         let before = History::open(&folder.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
         let image = DiskImage::read(&trial::data_folders(folder, plan.system.nodes));
         let mut image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
-        // Restore the owners of files in containers. They are stored by relative paths.
-        image.set_owners(
-            &trial::data_folders(Path::new(""), plan.system.nodes),
-            &kept.owners,
-        );
+
+        // The user owns all saved files, so `kept.owners` lists their owners inside containers. Its
+        // paths are relative to `folder`.
+        let relative_data_folders = trial::data_folders(Path::new(""), plan.system.nodes);
+        image.set_owners(&relative_data_folders, &kept.owners);
         Ok(KeptFolder {
             kept,
             plan,
@@ -55,22 +58,24 @@ impl KeptFolder {
     }
 }
 
-/// Restarts the nodes on the disk that was kept in this folder, up to `times` times or until a
-/// violation shows.
-pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
+/// Restarts the nodes on the disk in `disk_folder`, up to `times` times or until a violation shows.
+/// `out` is the folder for new runs, if the user has named one.
+pub fn replay(disk_folder: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
     let KeptFolder {
         kept,
         plan,
         before,
         image,
-    } = KeptFolder::read(kept_in)?;
+    } = KeptFolder::read(disk_folder)?;
+    // If the system needs a virtual network, this runs the program again inside one.
     let plan = enter_network(plan)?;
     // Ask for the right to give the nodes a new boot id, as a real power failure would.
     let rights = PrivateMachine::obtain_rights();
 
     let setup = CrashSetup {
-        folder: prepare_folder(kept_in, &kept, &plan, out)?,
+        folder: prepare_folder(disk_folder, &kept, &plan, out)?,
         plan,
+        // The disk fixes the number of nodes, so there is no larger cluster to fall back on.
         whole_cluster: None,
         // Use the disk model that the user chose for the original run.
         model: kept.asked,
@@ -84,16 +89,18 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
         // Some damage shows only at the next recovery, so kill the nodes after their responses and
         // start them again.
         starts_twice: true,
-        // The first start gets the system's full limit. Later ones get this many times as long as
-        // the slowest so far.
+        // The first start may take all of the system's `limits.restart`. To save time, later starts
+        // time out after this multiple of the slowest start so far.
         wait_factor: WAIT_FACTOR,
     };
 
-    setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
-        // Note it if a node has asked for io_uring, which the harness blocks.
+    let on_interrupt = "stopping the nodes";
+    setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
+        // The harness blocks io_uring, because it cannot record such writes. Tell the user if a
+        // node has asked for it.
         let blocked_calls_note = cluster.recorder.refusal();
         report.notes.extend(blocked_calls_note.map(str::to_owned));
-        // A replay builds no new disks, so it needs no recording.
+        // A replay builds no new disks, so stop recording the nodes' file operations.
         cluster.recorder.finish();
         // The writes and reads that follow each start.
         cluster.requests = kept.requests;
@@ -113,16 +120,16 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     })
 }
 
-/// Returns a folder without nodes in which the replay can run.
+/// Chooses the run folder of the replay, and deletes any files of nodes in it.
 fn prepare_folder(
-    kept_in: &Path,
+    disk_folder: &Path,
     kept: &KeptDisk,
     plan: &Plan,
     out: Option<&Path>,
 ) -> anyhow::Result<RunFolder> {
-    // Some stores save the path of their folder, so the disk goes back to its original folder if
-    // possible.
-    let is_in_place = kept_in.canonicalize()?.parent() == Some(&kept.run) && out.is_none();
+    // Some stores save the path of their data folder. So use the folder of the original run, unless
+    // the disk was moved out of it, or the user has asked for another.
+    let is_in_place = disk_folder.canonicalize()?.parent() == Some(&kept.run) && out.is_none();
     let folder = if is_in_place {
         RunFolder::open(&kept.run)?
     } else {

@@ -10,8 +10,21 @@
 //! see [`CrashCase::size`]. A case that `is_counted` makes the verdict invalid. The others are
 //! nodes that refuse to start for what may be a good reason, such as a log that ends in zeros.
 //!
-//! Even counted cases give only the verdict unknown if the system does not claim to survive their
-//! crash; see `apply_contract`.
+//! # The contract
+//!
+//! Counted cases give only the verdict unknown if the system does not claim to survive their crash.
+//! A crash is a kill of all nodes. If its case has lost data, it is a power loss too. So:
+//!
+//! | the system claims to survive | the verdict for counted cases |
+//! |---|---|
+//! | no kill of all nodes | unknown |
+//! | such a kill, but no power loss | invalid if some case lost no data, else unknown |
+//! | both | invalid |
+//!
+//! With named services, each has its own contract, and only one of them loses power in a crash.
+//!
+//! `read_contracts` looks up the claims at the start. `apply_contract` compares them with the cases
+//! at the end, and leaves any fault that excuses them in `beyond_contract`.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -49,8 +62,9 @@ pub struct CrashReport {
     set: Vec<String>,
     seed: u64,
     run: PathBuf,
-    /// `kill`, `ext4` or `posix`.
+    /// The disk model: `kill`, `ext4` or `posix`.
     disk: &'static str,
+    /// The number of writes that clients made in the recorded workload.
     pub writes: u32,
     /// The number of crash points that were tried.
     pub crash_points: u64,
@@ -72,6 +86,7 @@ pub struct CrashReport {
     /// The work left undone, if the time was up before the search ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     untried: Option<Untried>,
+    /// The smallest case of each likely cause, the smallest first.
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
     /// The fault that the violations need, if the system does not claim to survive it.
@@ -83,6 +98,7 @@ pub struct CrashReport {
     /// The positions of the nodes whose services do not claim to survive a power failure.
     #[serde(skip)]
     pub excluded_nodes: BTreeSet<usize>,
+    /// The reason why the verdict cannot be valid, such as Ctrl-C. A counted case takes priority.
     #[serde(skip)]
     pub unknown: Option<String>,
 }
@@ -110,6 +126,15 @@ fn find_excluded_fault(system: &SystemPlan, model: DiskModel) -> Option<FaultKin
     None
 }
 
+fn disk_model_name(model: DiskModel) -> &'static str {
+    match model {
+        DiskModel::Kill => "kill",
+        // `Zeros` is ext4 with zeros in place of appended data.
+        DiskModel::Ext4 | DiskModel::Zeros => "ext4",
+        DiskModel::Posix => "posix",
+    }
+}
+
 impl CrashReport {
     pub fn new(plan: &Plan, folder: &RunFolder, model: DiskModel) -> CrashReport {
         let mut report = CrashReport {
@@ -121,9 +146,7 @@ impl CrashReport {
             seed: plan.seed,
             jobs: 1,
             run: folder.shown().to_owned(),
-            // The names are in the order of the variants of `DiskModel`. `Zeros` is ext4 with zeros
-            // in place of appended data, and is reported as `ext4`.
-            disk: ["kill", "ext4", "ext4", "posix"][model as usize],
+            disk: disk_model_name(model),
             ..CrashReport::default()
         };
         report.read_contracts(&plan.system, model);
@@ -187,8 +210,9 @@ impl CrashReport {
     /// Adds a case. Of two cases with the same likely cause, keeps the smaller one and the sum of
     /// their counts.
     pub fn add(&mut self, mut case: CrashCase) {
-        if let Some(place) = self.cases.iter().position(|it| it.is_like(&case)) {
-            let mut other = self.cases.remove(place);
+        if let Some(index) = self.cases.iter().position(|it| it.is_like(&case)) {
+            let mut other = self.cases.remove(index);
+            // Give both the sum, because either may be kept.
             case.count += other.count;
             other.count = case.count;
             case = std::cmp::min_by_key(other, case, CrashCase::size);
@@ -199,8 +223,8 @@ impl CrashReport {
         self.cases.truncate(CASES_MAX);
     }
 
-    /// Records the work that is left. If a crash point has had no disk, the verdict cannot be
-    /// valid.
+    /// Records the work that was left when the time was up. The verdict can still be valid, but
+    /// only if at least one disk was tried at every crash point.
     pub fn set_untried(&mut self, untried: Untried) {
         if self.verdict() == Conclusion::Valid && !untried.has_tried_all_points() {
             self.unknown = Some(untried.to_string());
@@ -216,11 +240,13 @@ impl CrashReport {
         }
     }
 
+    /// Returns a text such as `3 violations`, for the counted cases.
     pub fn violations(&self) -> String {
         let counted = self.cases.iter().filter(|it| it.is_counted);
         plural(counted.map(|it| it.count).sum::<u64>(), "violation")
     }
 
+    /// Returns the verdict without regard to the contract, which only `print` applies.
     pub fn verdict(&self) -> Conclusion {
         match (self.cases.iter().any(|it| it.is_counted), &self.unknown) {
             (true, _) => Conclusion::Invalid,
@@ -229,6 +255,7 @@ impl CrashReport {
         }
     }
 
+    /// Prints the report, and saves it in the run's folder. Returns the final verdict.
     pub fn print(mut self, began: Instant, format: OutputFormat) -> anyhow::Result<Conclusion> {
         self.apply_contract();
         let (verdict, reason) = match (self.verdict(), &self.beyond_contract) {
@@ -260,8 +287,8 @@ impl CrashReport {
     }
 
     fn show_findings(&self, text: &mut String) -> fmt::Result {
-        // Only a replay has a case but no writes. It is about one disk, so it has room for the
-        // details.
+        // A report with a case but no writes is that of `tribunal replay`. That is about one disk,
+        // so it has room for the details.
         let is_detailed = self.writes == 0;
         for case in &self.cases {
             case.show(text, is_detailed)?;
@@ -324,6 +351,7 @@ impl CrashReport {
         };
         writeln!(text, "verdict: {verdict}: {about}")?;
 
+        // `kept` is set if the files of a case were saved for the user to inspect.
         let is_not_kept = |case: &CrashCase| case.is_counted && case.kept.is_none();
         if self.crash_points > 0 && self.cases.iter().any(is_not_kept) {
             let seed = self.seed;

@@ -66,8 +66,9 @@ pub struct SearchTimes {
     pub enough: Duration,
     /// The end of `--for`, if it was given.
     pub deadline: Option<Instant>,
-    /// The time that a start has taken so far, and the system's limit for a start.
+    /// The time that the nodes have needed to start so far.
     pub start: Duration,
+    /// The system's time limit for a restart.
     pub restart_limit: Duration,
 }
 
@@ -75,7 +76,7 @@ pub struct SearchTimes {
 pub enum Job {
     /// Restart on a disk with this fingerprint.
     Restart(u64, Box<TrialDisk>),
-    /// Record the recovery from this crash.
+    /// Restart after this crash and record the recovery, so that it can be crashed in turn.
     Record(CrashState, DiskImage),
     /// Wait, since another cluster's result may bring more work.
     Wait,
@@ -99,9 +100,11 @@ pub struct Search<'a> {
     pub run: &'a RecordedRun,
     /// The crashes of the workload that are left, in the order above.
     plan: CrashPlan<'a>,
-    /// The queue of crashes during recoveries and the first start.
+    /// The queue of crashes during recoveries, and during the *first start*, in which the nodes
+    /// create their files.
     recoveries: Recoveries,
-    crashes_recoveries: bool,
+    /// True if recoveries are to be crashed too.
+    includes_recoveries: bool,
     /// The disks by their fingerprints. Many crashes leave the same disk, and differ only in which
     /// writes were acknowledged.
     disks: HashMap<u64, DiskStatus>,
@@ -111,15 +114,18 @@ pub struct Search<'a> {
     /// True if a node has refused a disk with zeros in place of appended data. It will do so again,
     /// and each refusal needs another control.
     has_refused_zeros: bool,
-    /// The crash points for which a disk has been handed out, and those with a result.
-    begun: BTreeSet<usize>,
-    tried: BTreeSet<usize>,
+    /// The crash points for which a disk has been handed out.
+    begun_points: BTreeSet<usize>,
+    /// The crash points for which some disk has a result.
+    tried_points: BTreeSet<usize>,
     running_jobs: usize,
     is_turn_of_recoveries: bool,
     times: SearchTimes,
+    /// The time at which the search itself began, after the workload was recorded.
     search_began: Instant,
     /// The number of scenarios with a result.
     finished_scenarios: u32,
+    /// True if the queues were empty while no job was running, so that no more work can arise.
     has_no_jobs_left: bool,
 }
 
@@ -130,13 +136,13 @@ impl<'a> Search<'a> {
             run,
             plan: run.plan_crashes(&run.target_nodes()),
             recoveries: Recoveries::new(run.model, run.plan.seed, run.target_nodes()),
-            crashes_recoveries: false,
+            includes_recoveries: false,
             disks: HashMap::new(),
             hasher: RandomState::new(),
             refusals: VecDeque::new(),
             has_refused_zeros: false,
-            begun: BTreeSet::new(),
-            tried: BTreeSet::new(),
+            begun_points: BTreeSet::new(),
+            tried_points: BTreeSet::new(),
             running_jobs: 0,
             is_turn_of_recoveries: false,
             times,
@@ -147,7 +153,7 @@ impl<'a> Search<'a> {
     }
 
     pub fn include_recoveries(&mut self) {
-        self.crashes_recoveries = true;
+        self.includes_recoveries = true;
     }
 
     pub fn include_first_start(&mut self) {
@@ -219,6 +225,7 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
+    /// Returns whether the search should hand out no more crashes.
     fn is_time_up(&self) -> bool {
         if self.is_near_deadline() {
             return true;
@@ -247,6 +254,7 @@ impl<'a> Search<'a> {
             // Restarts that are under way come first, and may wait in vain.
             needed += WAIT_MIN.max(WAIT_FACTOR * self.times.start);
         }
+        // The next disk may be refused too, and a refusal without its control stays unproved.
         if self.has_refused_zeros && self.has_begun_all_points() {
             needed = needed.max(WAIT_MIN + STARTS_TO_PROVE * self.times.start);
         }
@@ -254,12 +262,12 @@ impl<'a> Search<'a> {
     }
 
     fn has_begun_all_points(&self) -> bool {
-        self.begun.len() == self.plan.points
+        self.begun_points.len() == self.plan.points
     }
 
     /// Chooses the next scenario or recording. Once each crash point has had a disk, recoveries get
-    /// every other restart. Despite its name, `RecoveryJob::Try` serves for the crashes of the
-    /// workload too.
+    /// every other restart. The crashes of the workload are wrapped in `RecoveryJob::Try` too, so
+    /// that the caller treats both sources alike.
     fn choose_next(&mut self) -> Option<RecoveryJob> {
         if self.is_turn_of_recoveries
             && self.has_begun_all_points()
@@ -272,12 +280,12 @@ impl<'a> Search<'a> {
             self.report.is_exhaustive = self.plan.is_exhaustive;
             return self.recoveries.next_job();
         };
-        self.begun.insert(crash.call);
+        self.begun_points.insert(crash.call);
         Some(RecoveryJob::Try(Scenario::of(crash)))
     }
 
-    /// Returns the restart for a trial, or `None` if the same disk is being tried or has been
-    /// tried.
+    /// Returns the restart for a trial, or `None` if it can share the restart of another trial with
+    /// the same disk. The trial then waits for that result, or is checked against it at once.
     fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
         let files = disk.image.fingerprints(&self.run.recording.folders);
         // If reads may lag, a restart waits until they show the acknowledged writes. It can then be
@@ -338,13 +346,14 @@ impl<'a> Search<'a> {
     fn finish_trial(&mut self, trial: Trial, has_served: bool, case: Option<CrashCase>) {
         match trial.refusal {
             Some(refusal) => self.report.add_with_control(refusal, has_served, case),
-            None => self.count(&trial.scenario, case),
+            None => self.finish_scenario(&trial.scenario, case),
         }
     }
 
     /// Counts a scenario that has a result, and records its violation, if any.
-    fn count(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
-        // A stopped checker proves nothing, so the scenario stays untried.
+    fn finish_scenario(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
+        // A checker that was stopped early may have missed a violation, so the scenario stays
+        // untried.
         if case.is_none() && are_checkers_stopped() {
             return;
         }
@@ -355,8 +364,8 @@ impl<'a> Search<'a> {
         } else if scenario.is_in_first_start(&self.run.recording) {
             self.report.first_start_crashes += 1;
         } else {
-            self.tried.insert(scenario.first.call);
-            if case.is_none() && self.crashes_recoveries {
+            self.tried_points.insert(scenario.first.call);
+            if case.is_none() && self.includes_recoveries {
                 self.recoveries.offer(&self.run.recording, &scenario.first);
             }
         }
@@ -369,8 +378,8 @@ impl<'a> Search<'a> {
             return;
         }
 
-        // Print the first clear violation at once, since the search goes on. A wait that the search
-        // cut short is not clear.
+        // Print the first clear violation at once, since the search goes on. An early timeout is
+        // not clear: the search gave up on the restart before the system's own limit.
         let is_first = self
             .report
             .cases
@@ -387,14 +396,14 @@ impl<'a> Search<'a> {
 
     pub fn progress(&self) -> String {
         let (disks, found) = (with_commas(self.report.disks), self.report.violations());
-        let (tried, points) = (self.tried.len(), self.plan.points);
+        let (tried, points) = (self.tried_points.len(), self.plan.points);
         format!("{disks} disks, {tried} of {points} crash points, {found}")
     }
 
     pub fn into_report(mut self) -> CrashReport {
         self.add_unproved_refusals();
 
-        let (tried, points) = (self.tried.len(), self.plan.points);
+        let (tried, points) = (self.tried_points.len(), self.plan.points);
         self.report.crash_points = tried as u64;
         self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
         self.report.services = self.count_points_by_service();
@@ -415,7 +424,7 @@ impl<'a> Search<'a> {
             self.report.notes.push(note);
         }
 
-        if self.crashes_recoveries
+        if self.includes_recoveries
             && self.report.recovery_crashes == 0
             && self.report.verdict() == Conclusion::Valid
         {
@@ -448,7 +457,7 @@ impl<'a> Search<'a> {
             let plan = self.run.plan_crashes(std::slice::from_ref(&target.nodes));
             services.push(ServiceCoverage {
                 name: name.clone(),
-                crash_points: self.tried.iter().filter(is_in_service).count(),
+                crash_points: self.tried_points.iter().filter(is_in_service).count(),
                 all_crash_points: plan.points,
             });
         }
@@ -471,7 +480,7 @@ impl<'a> Search<'a> {
             counting.elapsed() < COUNTING_TIME
         });
 
-        let points = (self.plan.points - self.tried.len()) as u64;
+        let points = (self.plan.points - self.tried_points.len()) as u64;
         let is_complete = is_plan_counted && !self.recoveries.has_unrecorded();
         Untried::in_search(spent, per_crash, points, crashes as u64, is_complete)
     }

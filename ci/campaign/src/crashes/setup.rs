@@ -4,6 +4,16 @@
 //!
 //! The cluster is as small as possible, usually one node. With replicas, a node that has lost a
 //! write would get it back from the others, which would hide the loss.
+//!
+//! A caller takes these steps:
+//!
+//! 1. `resolve` makes the plan, and refuses what cannot be tested.
+//! 2. `enter_network` moves the program into a virtual network, if the system needs one.
+//! 3. `CrashSetup::with_cluster` starts the cluster, and hands it to the caller's work.
+//!
+//! Step 3 also enters a *private machine*: Linux namespaces that give a thread its own mounts and
+//! boot id. The nodes then see a new boot id after a simulated power failure, and several disks can
+//! be tried at the same time.
 
 use std::time::{Duration, Instant};
 
@@ -38,9 +48,10 @@ pub struct CrashSetup {
     /// not serve.
     pub whole_cluster: Option<Plan>,
     pub folder: RunFolder,
+    /// The rules for which unsynced changes a crash can lose.
     pub model: DiskModel,
-    /// The result of asking for the right to create *private machines*, which give a thread its own
-    /// mounts and boot id. The process must ask before it has threads.
+    /// The result of asking for the right to create private machines. The caller has asked already,
+    /// because a process can do so only before it has threads.
     pub rights: std::io::Result<()>,
     /// Set if the command has `--for`.
     pub time_budget: Option<TimeBudget>,
@@ -57,7 +68,8 @@ pub struct TimeBudget {
 }
 
 impl TimeBudget {
-    /// Estimates the remaining work if the time is up before the nodes serve for the first time.
+    /// Returns the work that is left undone, and the time that it would need, if `--for` runs out
+    /// before the nodes serve for the first time.
     fn untried_in_first_start(self) -> Untried {
         let spent = self.began.elapsed();
         // All time so far went into the first start. The time of the writes is not known yet.
@@ -67,7 +79,8 @@ impl TimeBudget {
 }
 
 impl CrashSetup {
-    /// Starts the cluster, lets `work` fill in the report, and stops the cluster.
+    /// Starts the cluster, lets `work` fill in the report, and stops the cluster. `on_interrupt` is
+    /// the message for Ctrl-C, which says what the command does next.
     pub fn with_cluster(
         self,
         on_interrupt: &'static str,
@@ -90,8 +103,8 @@ impl CrashSetup {
 
         let runtime = new_runtime(THREADS)?;
         let _context = runtime.enter();
-        // A second signal prints no message.
-        let mut interrupt = Interrupt::listen(on_interrupt, "")?;
+        let on_second_interrupt = "";
+        let mut interrupt = Interrupt::listen(on_interrupt, on_second_interrupt)?;
         if let Some(budget) = self.time_budget {
             interrupt = interrupt.with_time_limit(budget.began, budget.limit);
         }
@@ -199,8 +212,11 @@ fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     }
 }
 
-/// Enters the virtual network that services and `localhost-ports` need. For those, runs the program
-/// again in a network of its own, and never returns. Other nodes have addresses of this host.
+/// Enters a virtual network if the system needs one, because it has named services or
+/// `localhost-ports`. The nodes of any other system use this host's addresses.
+///
+/// To enter the network, the program runs itself again inside it. This function then returns only
+/// in that inner process, and the outer one exits with its code.
 pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
         return Ok(plan);

@@ -10,7 +10,12 @@
 //! disk, and makes the verdict unknown if it does not repeat.
 //!
 //! There are many trials, so most do not wait for the system's full `limits.restart`. They wait for
-//! a multiple of the slowest restart so far. If that runs out, it is an *early timeout*.
+//! a multiple of the slowest restart so far, the *wait factor*. If that runs out, it is an *early
+//! timeout*.
+//!
+//! A `TrialCluster` serves one trial after another. The caller sets it up with `start` and
+//! `await_service`, and fills its `requests`, as `draw_requests` does. Step 2 is `start_again`,
+//! which `record_recovery` uses too.
 
 mod catch_up;
 
@@ -56,13 +61,14 @@ use self::catch_up::CatchUpTime;
 /// The shortest wait for a restart.
 pub const WAIT_MIN: Duration = Duration::from_secs(3);
 
-/// The wait for a restart, as a multiple of the slowest so far. It is generous, because a needless
-/// timeout would not be confirmed, and so make the verdict unknown.
+/// The usual wait factor. It is generous, because a node that was only slow would look like a
+/// violation. The confirming trial would not repeat that, and the verdict would be unknown.
 pub const WAIT_FACTOR: u32 = 10;
 
-/// The wait factor after a crash of the first start. No write was acknowledged yet, so a node that
-/// does not start there is usually excused. A needless timeout then does little harm, and a shorter
-/// wait is enough.
+/// The wait factor for a disk from a crash during the cluster's very first start. No write was
+/// acknowledged yet, so an operator could delete the files and begin again. A node that does not
+/// start on such a disk is therefore usually no violation, and a wait that is too short does little
+/// harm.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
 /// A wait factor that gives a start all of the system's own limit.
@@ -92,6 +98,7 @@ pub struct RestartFailure {
 pub struct Obstacle {
     /// The node that is not ready. `None` once all nodes are ready.
     node: Option<Node>,
+    /// The reason, for the message after a timeout.
     text: String,
 }
 
@@ -133,20 +140,24 @@ impl RequestProgress {
 pub struct TrialCluster {
     pub plan: Plan,
     pub folder: RunFolder,
+    /// The kind of crash that is simulated: a kill, or a power failure on some file system.
     pub model: DiskModel,
     pub running: RunningCluster,
     /// Records the nodes' file operations.
     pub recorder: Arc<CallRecorder>,
-    /// The private machine of the nodes, which gives them their own mounts and boot id. Without
-    /// one, they see the real boot id.
+    /// The namespaces that give the nodes their own mounts and boot id, so that a reboot can be
+    /// simulated. With `None`, they see the host's real boot id.
     pub machine: Option<PrivateMachine>,
     pub interrupt: Interrupt,
-    /// The operations after each restart: a write for each of the two starts, then the reads.
+    /// The operations for every disk: `[first write, second write, reads…]`. Each of the two starts
+    /// on a disk sends its own write, and then all the reads.
     pub requests: Vec<Request>,
     /// The longest successful restart, by which later waits are shortened. `None` gives a start the
     /// full limit.
     pub slowest: Option<Duration>,
+    /// The time that lagging reads have needed to catch up, by which later waits are shortened.
     pub catch_up_time: CatchUpTime,
+    /// The header for the histories of the trials.
     pub header: Header,
     /// The clients' invocations and completions, as they happen.
     pub events: Receiver<Event>,
@@ -155,12 +166,13 @@ pub struct TrialCluster {
 /// A disk to restart on.
 pub struct TrialDisk {
     pub image: DiskImage,
-    /// The history up to the crash, if the workload's reads may lag. The reads are then repeated
-    /// until they have caught up with it.
+    /// The history up to the crash. Needed only if the user's model allows reads to be stale for a
+    /// while. The reads after a start are then repeated until they have caught up with this
+    /// history.
     pub before: Option<History>,
     /// The index of the node that crashed, from 0.
     pub node: usize,
-    /// True if the nodes are killed after their responses, and must give them again.
+    /// True if the nodes are killed after their responses, and get a second start on their files.
     pub starts_twice: bool,
     /// The time that a start may take, as a multiple of the slowest restart so far.
     pub wait_factor: u32,
@@ -225,7 +237,8 @@ impl TrialCluster {
         let running = start.run(system, &mut interrupt).await?;
 
         // The usual history file would mix the operations of all trials, so unlink it. The harness
-        // can go on writing to it. The workload's part is saved separately, from `events`.
+        // can go on writing to the open file. The operations from before the crashes are saved
+        // separately, from `events`.
         fs::remove_file(folder.history())?;
 
         let call_recorder = running.live.recorder();
@@ -293,9 +306,12 @@ impl TrialCluster {
     pub fn draw_requests(&mut self) {
         let run = &self.running.live.run;
         let mut workload = run.workload();
-        // Never choose a dequeue as the write. Without a response, it could hide a lost element.
         let reads = workload.final_reads();
+        // Reads that only have to become right eventually.
         let eventual_reads = workload.eventual_reads();
+        // A queue is *drained*: its final reads are dequeues, which also count as writes. Never
+        // choose one as the write. If it got no response, it could have taken any element, and so
+        // hide that the crash has lost one.
         let drains = workload.drains();
         let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
 
@@ -347,10 +363,11 @@ impl TrialCluster {
                 }
             };
 
+            // If reads may be stale, repeat them until they have caught up.
             if let Some(before) = &disk.before {
                 let earlier = restart.answers.concat();
                 let mut interrupt = self.interrupt.clone();
-                // Drop the restart on an interrupt. Reads that had no time to catch up would look
+                // Discard the trial on an interrupt. Reads that had no time to catch up would look
                 // like a loss.
                 restart.failure = tokio::select! {
                     biased;
@@ -375,7 +392,8 @@ impl TrialCluster {
         // Send only the workload's probe, and no write. A crash of this recovery will be checked
         // against the history up to the first crash, and that would lack the write.
         let Invocation { f, key, value } = self.running.live.run.workload().probe();
-        // A recorded start is slower than the others, and must not set their limit.
+        // Recording slows a start down. So give this one the full limit, and restore `slowest`
+        // afterwards, so that the later waits do not grow.
         let slowest = self.slowest.take();
         // No particular node has crashed, so send the probe to the first.
         let node_index = 0;
@@ -422,10 +440,15 @@ impl TrialCluster {
     }
 
     /// Starts the dead nodes on the files that they have, and sends the requests, first to the node
-    /// with the index `crashed`. `None` after Ctrl-C or the deadline.
+    /// with the index `crashed_index`. The start ends in one of four ways:
+    ///
+    /// - All requests get a response: `Some(Ok(events))`.
+    /// - A node exits: `Some(Err(failure))`.
+    /// - The wait runs out: `Some(Err(failure))`, which quotes the last `Obstacle`.
+    /// - Ctrl-C or the deadline interrupts it: `None`.
     async fn start_again(
         &mut self,
-        crashed: usize,
+        crashed_index: usize,
         requests: Vec<Request>,
         wait_factor: u32,
     ) -> anyhow::Result<Option<StartResult>> {
@@ -443,15 +466,15 @@ impl TrialCluster {
         let limit = self.slowest.map_or(whole_limit, shorten);
         // An overloaded host can excuse a timeout. Watch for that only if the start gets the full
         // limit, because an early timeout proves nothing anyway.
-        let is_early_timeout = limit < whole_limit;
-        let overload_watch = if is_early_timeout {
+        let is_limit_shortened = limit < whole_limit;
+        let overload_watch = if is_limit_shortened {
             None
         } else {
             Some(MachineWatch::start())
         };
 
         let obstacle = Mutex::new(Obstacle {
-            node: Some(nodes[crashed]),
+            node: Some(nodes[crashed_index]),
             text: "no probe is answered".to_owned(),
         });
         let on_wait = |node, why: &str| {
@@ -464,7 +487,7 @@ impl TrialCluster {
         let serving = async {
             order::start_again(&live, &on_wait).await?;
             obstacle.lock().node = None;
-            send_requests(&live.run, requests, crashed, &obstacle).await
+            send_requests(&live.run, requests, crashed_index, &obstacle).await
         };
         let served = tokio::select! {
             served = timeout(limit, serving) => served,
@@ -483,12 +506,12 @@ impl TrialCluster {
             Ok(sent) => sent.map(|()| Ok(self.events.try_iter().collect()))?,
             Err(_) => {
                 let Obstacle { node, text } = obstacle.into_inner();
-                let node = node.unwrap_or(nodes[crashed]);
+                let node = node.unwrap_or(nodes[crashed_index]);
                 let (name, cause) = (node_name(node), last_words(&live, node));
                 let why = format!("Within {}, {text}\n  {name}: {cause}", HumanTime(limit));
                 Err(RestartFailure {
                     failure: FailureKind::NoRecovery.because(why),
-                    is_early_timeout,
+                    is_early_timeout: is_limit_shortened,
                     shortage: overload_watch.and_then(|watch| watch.finish().shortage(&waited)),
                 })
             }
@@ -525,16 +548,20 @@ fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> RestartFa
     }
 }
 
-/// Repeats each request until a node responds to it.
+/// Sends the requests in turn, beginning at the node with the index `node_index`. A request without
+/// a usable response is repeated at the next node, so the caller must set a time limit. `obstacle`
+/// always says what the function is waiting for.
+///
+/// The first request is treated as the write of a start, for which any response is enough.
 async fn send_requests(
     run: &RunState,
     requests: Vec<Request>,
-    mut index: usize,
+    mut node_index: usize,
     obstacle: &Mutex<Obstacle>,
 ) -> anyhow::Result<()> {
     let began = Instant::now();
-    let (mut process, mut client) = run.client(index);
-    for (place, (f, key, value)) in requests.into_iter().enumerate() {
+    let (mut process, mut client) = run.client(node_index);
+    for (position, (f, key, value)) in requests.into_iter().enumerate() {
         let mut request = Invocation { f, key, value };
         obstacle.lock().text = format!("no `{}` is answered", request.f);
         loop {
@@ -543,8 +570,9 @@ async fn send_requests(
                 refuse!("{why}");
             }
 
-            // A write with an unknown outcome may take effect, so it cannot be repeated.
-            let is_the_write = place == 0;
+            // A write with an unknown outcome may still take effect, and a repeat could apply it
+            // twice. So the loop goes on to the reads then.
+            let is_the_write = position == 0;
             let may_have_written = is_the_write && matches!(done, Completion::Info(_));
             let why = match RequestProgress::after(run, &request, done, is_the_write) {
                 RequestProgress::Done => break,
@@ -560,8 +588,8 @@ async fn send_requests(
             sleep(order::poll_interval(began.elapsed())).await;
 
             // Go on at the next node.
-            index += 1;
-            (process, client) = run.client(index);
+            node_index += 1;
+            (process, client) = run.client(node_index);
             if may_have_written {
                 break;
             }

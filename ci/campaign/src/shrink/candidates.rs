@@ -80,9 +80,9 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     // must stay as they were played.
     if failed.suspects.len() != 1 && !failed.all.iter().any(Script::leaves_changes) {
         failed.suspects.sort_by_key(|it| it.began_ms);
-        let pass: Duration = failed.suspects.iter().map(|it| it.round_time).sum();
+        let time_of_one_pass: Duration = failed.suspects.iter().map(|it| it.round_time).sum();
         let scripts = failed.suspects.into_iter().map(|it| it.script);
-        tries.push((scripts.collect(), FURTHER_ROUNDS * pass));
+        tries.push((scripts.collect(), FURTHER_ROUNDS * time_of_one_pass));
     }
     tries.push((failed.all, load));
 
@@ -150,9 +150,9 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     if let [only] = &mut scripts[..] {
         // The plan's time decides the number of rounds, so require only one.
         only.rounds = 1;
-        // If a wait of a required script runs out, the round is played again, or else the verdict
-        // is unknown. A script that cannot be repeated, such as an upgrade, has no second round. So
-        // it is not required.
+        // If a wait runs out in a script that is not optional, the round must be played again, or
+        // else the verdict is unknown. A script such as an upgrade cannot be played again. One slow
+        // wait would then make the regression test unknown, so such a script is optional.
         only.is_optional = !only.can_be_repeated();
     }
     plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
@@ -176,11 +176,11 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
 ///
 /// These steps are never among them:
 ///
-/// - A name, a heal or a start. `remove_idle_steps` drops it once its fault is gone. So no wait has
-///   more nodes away than it had, and it can still succeed once the bug is fixed.
+/// - A name, a heal or a start. Without its heal, a fault would last into later waits, which could
+///   then fail on a fixed system too. `remove_idle_steps` drops such a step once its fault is gone.
 /// - A wait for a failover. Without it, the regression test would depend on the speed of its host.
-/// - A command other than `expect`, because it may undo another command. A run that fails early
-///   would not show that it is needed.
+/// - A command other than `expect`, because it may undo another command. The broken system may fail
+///   before that matters, but a fixed system would need it.
 /// - Any step before an `expect`. Without a step that it needs, the `expect` would fail on a fixed
 ///   system too.
 /// - Any step before an opaque step of a fresh script. Steps that change a cluster for good only
@@ -255,8 +255,9 @@ fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
         return Some(wrong.position).filter(|it| *it < steps.len());
     }
 
-    let first = steps.iter().rposition(Step::is_expectation).unwrap_or(0);
-    (first..steps.len()).find(|position| {
+    // The last `expect` may depend on any step before it.
+    let last_expect = steps.iter().rposition(Step::is_expectation).unwrap_or(0);
+    (last_expect..steps.len()).find(|position| {
         let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
         match &steps[*position] {
             // These have no purpose: a name that no later step uses, a heal at the very end (the
@@ -306,8 +307,8 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
 
         // Aim the faults of each removed node at one of the remaining nodes.
         for gone in FEW_NODES + 1..=plan.system.nodes {
-            let heir = (gone - 1) % FEW_NODES + 1;
-            rename_target(steps, &node_name(gone), &node_name(heir));
+            let replacement = (gone - 1) % FEW_NODES + 1;
+            rename_target(steps, &node_name(gone), &node_name(replacement));
         }
         for step in steps.iter_mut() {
             // Three nodes can spare only one, so `two = any 2` becomes `two = any`.

@@ -31,8 +31,8 @@ use super::tally::RunTally;
 /// one of ten cases.
 const RUNS_TO_KEEP: u32 = 3;
 
-/// The factor and the margin by which a smaller plan may fail more slowly, on average. Times to a
-/// failure scatter widely, so a single run may take twice that.
+/// A smaller plan may fail a little more slowly than the best one. Its mean time to a failure may
+/// be this factor times the best one's, plus `MARGIN`.
 const SLOWDOWN_MAX: f64 = 1.2;
 const MARGIN: Duration = Duration::from_millis(500);
 
@@ -42,9 +42,14 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// The time to a failure beyond which it is worth trying the other scripts that may have caused it.
 const SLOW_FAILURE: Duration = Duration::from_secs(8);
 
+/// For `PlanRunner::run`: keep no time for later runs.
+const NO_RESERVE: u32 = 0;
+
+/// Runs plans, and shows the progress to the user.
 pub trait PlanRunner {
-    /// Runs a plan once, if there is time left for `spare` more runs.
-    fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome;
+    /// Runs a plan once, if that leaves time for `reserved_runs` more runs.
+    fn run(&mut self, plan: &Plan, reserved_runs: u32) -> PlanOutcome;
+    /// Reports that the next stage of shrinking begins, such as "fewer faults".
     fn begin_step(&mut self, name: &'static str);
     /// Returns the index of the script in which a run of the last kept plan has failed.
     fn failed_script(&self) -> Option<usize>;
@@ -54,9 +59,11 @@ pub trait PlanRunner {
 
 #[derive(Clone, Copy, Debug)]
 pub enum PlanOutcome {
-    /// The tally of this one run. Only a failure of the original checker counts.
+    /// The tally of this one run. The run has failed only if the checker that found the original
+    /// violation has found one again. That violation may be of another kind (`other_kinds`).
     Ran(RunTally),
-    /// The plan was invalid for this system, or its run has ended as unknown.
+    /// The run says nothing about the bug: the plan was refused for this system, or the verdict was
+    /// unknown.
     NoTest,
     TimeUp,
 }
@@ -64,7 +71,7 @@ pub enum PlanOutcome {
 #[derive(Debug)]
 pub struct SmallestPlan {
     pub plan: Plan,
-    /// The plan's number among the kept plans, from 0.
+    /// The plan's position among the kept plans. Number 0 is the first guess that failed.
     pub number: usize,
     pub tally: RunTally,
     /// True if the plan can serve as a regression test: none of its last runs was unknown, and its
@@ -78,8 +85,9 @@ struct Shrinker<'a, T> {
     runner: &'a mut T,
     /// The most runs of each plan.
     tries: u32,
-    /// Failing plans, each smaller than the one before.
+    /// Failing plans, each smaller than the one before. The last is the *best* plan.
     kept: Vec<(Plan, RunTally)>,
+    /// The plans that were tried in vain, and are not run again.
     rejected: Vec<Plan>,
 }
 
@@ -87,16 +95,16 @@ struct Shrinker<'a, T> {
 /// none fails.
 pub fn find_smallest(
     runner: &mut impl PlanRunner,
-    first_tries: &[Plan],
+    first_guesses: &[Plan],
     tries: u32,
 ) -> Option<SmallestPlan> {
-    let (index, mut tally) = find_failing(runner, first_tries, tries)?;
-    let plan = &first_tries[index];
+    let (index, mut tally) = find_failing(runner, first_guesses, tries)?;
+    let plan = &first_guesses[index];
 
     // Run the plan a few more times. One lucky run would set a time that no other plan can meet.
     while tally.runs < RUNS_TO_KEEP.min(tries)
         && tally.time_to_fail() < SLOW_FAILURE
-        && let PlanOutcome::Ran(run) = runner.run(plan, 0)
+        && let PlanOutcome::Ran(run) = runner.run(plan, NO_RESERVE)
     {
         tally += run;
     }
@@ -109,7 +117,7 @@ pub fn find_smallest(
         rejected: Vec::new(),
     };
     // When the time is up, the best plan so far counts.
-    let _ = search.reduce(&first_tries[index + 1..]);
+    let _ = search.reduce(&first_guesses[index + 1..]);
     Some(search.confirm_best())
 }
 
@@ -121,7 +129,7 @@ fn find_failing(
 ) -> Option<(usize, RunTally)> {
     let mut tallies = vec![RunTally::default(); plans.len()];
     for index in (0..tries).flat_map(|_| 0..plans.len()) {
-        match runner.run(&plans[index], 0) {
+        match runner.run(&plans[index], NO_RESERVE) {
             PlanOutcome::Ran(run) => tallies[index] += run,
             PlanOutcome::NoTest => {}
             PlanOutcome::TimeUp => return None,
@@ -138,7 +146,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
     /// have not had their chance, most of them a single script.
     fn reduce(&mut self, other_suspects: &[Plan]) -> Result<(), TimeUp> {
         self.runner.begin_step("fewer rounds");
-        self.drop_rounds()?;
+        self.shorten_load()?;
 
         self.runner.begin_step("fewer scenarios");
         // If the best plan is slow, try each other suspected script by itself. Switch only to one
@@ -170,8 +178,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
 
         self.runner.begin_step("fewer steps");
         for index in (0..droppable_steps(self.best()).len()).rev() {
-            if let Some(place) = droppable_steps(self.best()).get(index) {
-                self.try_plan(without_steps(self.best(), &[*place]))?;
+            if let Some(step) = droppable_steps(self.best()).get(index) {
+                self.try_plan(without_steps(self.best(), &[*step]))?;
             }
         }
 
@@ -205,6 +213,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         }
 
         let runs = RUNS_TO_KEEP.min(self.tries);
+        // Times to a failure scatter widely, so a single run may take twice the mean.
         let mut limited = plan.clone();
         limited.time.length = Time(whole_millis(plan.time.length.0.min(WARM_UP + 2 * mean)));
 
@@ -234,17 +243,18 @@ impl<T: PlanRunner> Shrinker<'_, T> {
 
     /// Halves the time of the load while the plan still fails. A violation that only the final
     /// reads show does not end its load early, so only halving finds the time that it needs.
-    fn drop_rounds(&mut self) -> Result<(), TimeUp> {
+    fn shorten_load(&mut self) -> Result<(), TimeUp> {
         loop {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
+            // Halving cannot help in three cases. The failure already ends the load early; or the
+            // load has no fixed time, and would grow again; or only one round is left.
             let fails_before_end = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
-            plan.time.length.0 /= 2;
-            // Halving cannot help in these three cases.
-            let lasts_for_its_rounds = plan.time.can_grow;
             let has_one_round_per_run = tally.rounds <= tally.runs;
-            if fails_before_end || lasts_for_its_rounds || has_one_round_per_run {
+            if fails_before_end || plan.time.can_grow || has_one_round_per_run {
                 return Ok(());
             }
+
+            plan.time.length.0 /= 2;
             if !self.try_plan(plan)? {
                 return Ok(());
             }
@@ -299,10 +309,10 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         self.runner.begin_step("how often it fails");
         loop {
             let number = self.kept.len() - 1;
-            let (plan, before) = self.kept.swap_remove(number);
+            let (plan, choosing_runs) = self.kept.swap_remove(number);
             let (mut tally, mut is_test) = (RunTally::default(), true);
             while is_test && tally.runs < self.tries {
-                match self.runner.run(&plan, 0) {
+                match self.runner.run(&plan, NO_RESERVE) {
                     PlanOutcome::Ran(run) => tally += run,
                     PlanOutcome::NoTest => is_test = false,
                     PlanOutcome::TimeUp => break,
@@ -318,9 +328,9 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             // Add the runs that chose the plan after all, if the new ones have too few failures for
             // a rate. Also add them if they failed more slowly than the new ones, because then they
             // were not lucky.
-            let were_unlucky = before.time_to_fail() > tally.time_to_fail();
+            let were_unlucky = choosing_runs.time_to_fail() > tally.time_to_fail();
             if tally.fails < RUNS_TO_KEEP || were_unlucky {
-                tally += before;
+                tally += choosing_runs;
             }
             return SmallestPlan {
                 plan,

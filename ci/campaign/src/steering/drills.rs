@@ -1,11 +1,11 @@
 //! A *drill* is a run of a soak that kills one node a dozen times, at the same few kinds of file
 //! operation.
 //!
-//! A soak's targeted runs prefer rare trigger points, which the code calls *moments*. Some common
-//! moments are dangerous too, such as the creation of a new log segment. The ranking by rarity
-//! passes over them, and they are too short for a random fault to hit. A crash there also does harm
-//! only now and then, so one try is not enough. Drills therefore have their own turns in the soak's
-//! order of runs. Every soak makes them anew, since its kills may meet other timing.
+//! The code calls a trigger point a *moment*. A soak's targeted runs aim at the rarest moments. But
+//! some common ones are dangerous too, such as the creation of a new log segment. They are too
+//! short for a random fault to hit. And a crash there does harm only now and then, so one try is
+//! not enough. A soak therefore gives some of its runs to drills. It also repeats the drills of
+//! earlier soaks, because the timing of the kills differs each time.
 //!
 //! The moments come from an *exploring* run, which keeps one node away under full load. Each drill
 //! has a *lead*: the node, the load and the outage (if any) under which its moments come. The two
@@ -22,8 +22,11 @@
 //!            heal
 //! ```
 //!
-//! `sync:2` is the second sync. `--at 0s` lets the kill wait in the background, so that the heal
-//! can start the catch-up.
+//! `sync:2` is the second sync. A script normally waits until a fault has come. With `--at 0s`, it
+//! goes on to the heal instead, which starts the catch-up that the kill waits for.
+//!
+//! `DrillQueue::add` finds the drills after an exploring run. `Drill::write_scripts` turns one of
+//! them into the scripts of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -92,7 +95,8 @@ pub struct Drill {
 #[derive(Default)]
 pub struct DrillQueue {
     waiting: Vec<Drill>,
-    known: BTreeSet<(Node, Moment)>,
+    /// The moments that already have a drill, whether it is waiting or has run.
+    drilled_moments: BTreeSet<(Node, Moment)>,
 }
 
 impl Drill {
@@ -146,7 +150,8 @@ impl Drill {
 
 impl DrillQueue {
     /// Adds the drills from an exploring run, which has kept the node `away` out of the cluster.
-    /// Each of the `groups` has the moments of one node under one lead.
+    /// Each of the `groups` has the moments that the run saw at one node under one lead, with their
+    /// counts. Every node can get a rollover drill, but only `away` a catch-up drill.
     pub fn add(&mut self, groups: &[LeadSightings], away: &str) {
         // Drill the nodes in the order of their numbers. The first is most often the primary, and
         // matters most, because its half-written files reach the others.
@@ -162,7 +167,7 @@ impl DrillQueue {
 
             for kind in kinds {
                 let mut moments = kind.recurring_moments(group);
-                moments.retain(|it| self.known.insert((group.node, it.clone())));
+                moments.retain(|it| self.drilled_moments.insert((group.node, it.clone())));
                 let drill = by_node.entry((group.node, kind)).or_insert(Drill {
                     kind,
                     lead: kind.lead_like(lead),
@@ -176,13 +181,15 @@ impl DrillQueue {
         self.waiting.extend(drills);
     }
 
+    /// Removes the first waiting drill of this kind.
     pub fn take(&mut self, kind: DrillKind) -> Option<Drill> {
-        let place = self.waiting.iter().position(|it| it.kind == kind)?;
-        Some(self.waiting.remove(place))
+        let index = self.waiting.iter().position(|it| it.kind == kind)?;
+        Some(self.waiting.remove(index))
     }
 }
 
 impl DrillKind {
+    /// Returns whether this kind of drill aims at the moment's file operation.
     fn has_action_of(self, moment: &Moment) -> bool {
         match self {
             DrillKind::Rollover => moment.action.is_some_and(FileAction::changes_names),
@@ -220,13 +227,13 @@ impl DrillKind {
         let mut seen = Vec::from_iter(&group.moments);
         seen.retain(|(moment, _)| self.has_action_of(moment));
 
-        let most = seen.iter().map(|(_, it)| it.count).max().unwrap_or(0);
-        let least = match self {
+        let highest_count = seen.iter().map(|(_, it)| it.count).max().unwrap_or(0);
+        let count_min = match self {
             DrillKind::Rollover => ROLLOVER_SIGHTINGS_MIN,
             // A catch-up is short, so only the most frequent syncs come within it.
-            DrillKind::CatchUp => most / 2,
+            DrillKind::CatchUp => highest_count / 2,
         };
-        seen.retain(|(_, sighting)| sighting.count >= least);
+        seen.retain(|(_, sighting)| sighting.count >= count_min);
         seen.into_iter().map(|(it, _)| it.clone()).collect()
     }
 }

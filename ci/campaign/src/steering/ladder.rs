@@ -3,7 +3,8 @@
 //!
 //! The soak does not know how far a node must fall behind for that. So a *ladder* keeps one node
 //! away for longer and longer, under full load. Success shows only afterwards: the node returns,
-//! and makes a kind of file operation that was never seen before. A ladder has at most two runs:
+//! and performs file operations of a kind that the soak has not seen before. A ladder has at most
+//! two runs:
 //!
 //! 1. Outages of 1, 4 and 12 s.
 //! 2. One outage of 30 to 75 s, unless the first run was clearly enough.
@@ -27,11 +28,12 @@ const FIRST_OUTAGES: &[u16] = &[1, 4, 12];
 /// away.
 const OUTAGES_OF_ONLY_NODE: &[u16] = &[1];
 
-/// The second run's outage lasts until the node has missed this many operations, within the
-/// shortest and the longest time in `LAST_SECONDS`. Stores keep some thousands of entries for a
-/// node that lags: etcd 5,000, for example.
-const LAST_OPERATIONS: f64 = 10_000.0;
-const LAST_SECONDS: (f64, f64) = (30.0, 75.0);
+/// The number of operations that the node should miss in the second run. Stores keep some thousands
+/// of entries for a node that lags: etcd 5,000, for example.
+const OPERATIONS_TO_MISS: f64 = 10_000.0;
+
+/// The shortest and the longest outage of the second run, in seconds.
+const SECOND_OUTAGE_SECONDS: (f64, f64) = (30.0, 75.0);
 
 /// One in this many ladders also disturbs the leader.
 const LEADER_CHANGES_PERIOD: usize = 3;
@@ -46,15 +48,19 @@ const KINDS: [FaultKind; 4] = [
 
 #[derive(Clone, Debug)]
 pub struct Ladder {
+    /// The node that is kept away, and the fault that does it.
     node: Node,
     fault: FaultKind,
+    /// The workload, the sizes of values, and the system's settings.
     load: LoadChoice,
+    /// True if the leader is killed or paused during the outages.
     pub has_leader_changes: bool,
     /// The outages of the ladder's next run, in seconds.
     lengths: Vec<u16>,
     /// True if the ladder's next run should come before the soak spends runs on the trigger points
     /// that it has so far.
     pub is_urgent: bool,
+    /// True if the cluster did not start in an earlier run of this ladder.
     has_failed_to_start: bool,
 }
 
@@ -67,8 +73,9 @@ impl Ladder {
         let allowed = usual.kinds_for(node);
         let kinds = Vec::from_iter(KINDS.into_iter().filter(|kind| allowed.contains(kind)));
 
-        // `number / count` counts the passes through all nodes. Adding it gives each node each kind
-        // of fault, and the changes of leaders, even if the counts have common factors.
+        // `turn` selects the kind of fault, and whether leaders change. With `number` itself, a
+        // node of four would get the same of the four kinds every time. So each pass through the
+        // nodes begins one turn later: 0, 1, 2, 3, then 1, 2, 3, 4, and so on.
         let turn = number % count + number / count;
         let is_leaders_turn = turn % LEADER_CHANGES_PERIOD == 1;
         Some(Ladder {
@@ -126,7 +133,8 @@ impl Ladder {
             });
         }
 
-        // A second run and the run of a single node have other outages.
+        // Only a run with the first outages can have a successor. The other runs are a second run,
+        // or the only one for a system with a single node.
         let was_last_run = self.lengths != FIRST_OUTAGES;
         // It is unknown how much the user's tests write, or whether they can write without this
         // node.
@@ -135,29 +143,27 @@ impl Ladder {
             return None;
         }
 
-        // Only the return from the longest outage counts. The others are less than half as long.
+        // New file operations suggest a snapshot only if they came on the return from the longest
+        // outage. Half of its length separates that from the others: 6 s, against 1 and 4 s.
         let has_new_file_operations = novel
             .iter()
             .any(|lead| lead.is_return_after(self.longest() / 2));
-        self.with_last_outage(report.ok_per_second, has_new_file_operations)
+        self.second_run(report.ok_per_second, has_new_file_operations)
     }
 
     /// Plans the second run. `has_new_file_operations` is true if the node made new kinds of file
     /// operation when it returned in the first. That may have been a snapshot, or only a new
     /// segment of its log. So the decision also depends on the time in which the node misses
-    /// `LAST_OPERATIONS`:
+    /// `OPERATIONS_TO_MISS`:
     ///
     /// | that time | with new file operations | without |
     /// |---|---|---|
     /// | up to 12 s | no second run | urgent |
     /// | up to 30 s | not urgent | urgent |
     /// | longer | urgent, with small values | urgent, with small values |
-    fn with_last_outage(
-        &self,
-        ok_per_second: f64,
-        has_new_file_operations: bool,
-    ) -> Option<Ladder> {
-        let seconds = LAST_OPERATIONS / ok_per_second;
+    fn second_run(&self, ok_per_second: f64, has_new_file_operations: bool) -> Option<Ladder> {
+        let seconds = OPERATIONS_TO_MISS / ok_per_second;
+        // The node has already missed enough, so the new operations were probably a snapshot.
         if has_new_file_operations && seconds <= f64::from(self.longest()) {
             return None;
         }
@@ -165,7 +171,7 @@ impl Ladder {
         // In a slow system, switch to small values, which give the most operations a second. A fast
         // system does not lack operations. It may need more bytes or more time for a snapshot, so
         // keep its sizes.
-        let (shortest, longest) = LAST_SECONDS;
+        let (shortest, longest) = SECOND_OUTAGE_SECONDS;
         let mut load = self.load.clone();
         let lacks_operations = seconds > shortest;
         if lacks_operations {
@@ -221,7 +227,7 @@ mod tests {
         };
         let first = Ladder::begin(&usual, 0, load).unwrap();
         let last = |ok_per_second, has_new_file_operations| {
-            let last = first.with_last_outage(ok_per_second, has_new_file_operations)?;
+            let last = first.second_run(ok_per_second, has_new_file_operations)?;
             Some((last.lengths, last.load.sizes, last.is_urgent))
         };
 

@@ -5,7 +5,9 @@
 //! injects faults just then. For example, n3 is down for 12 s, and creates a snapshot file on its
 //! return. A later run keeps n3 down again, and kills it as it creates that file.
 //!
-//! The memory has this form:
+//! A *moment* is a trigger point: a kind of file operation (a *call*) or of log line. A *lead* has
+//! the conditions that led to some moments: a node, a load, and perhaps an outage. The memory has a
+//! *situation* for each lead that is worth repeating:
 //!
 //! ```text
 //! Situation
@@ -14,17 +16,18 @@
 //!             write wal/*         since: create snap/tmp*
 //! ```
 //!
-//! A *moment* is a kind of file operation (a *call*) or of log line. A situation *owns* a moment if
-//! it is the soak's way to reach it, usually because it showed the moment first. Situations are
-//! ranked by the rarity of their own moments, and one without any is forgotten. A moment is *new*
-//! if no situation owns it and reaches it reliably.
+//! Many leads show the same moment, and the soak need not repeat them all. So a situation *owns*
+//! only the moments for which it is kept, usually because it showed them first. The rarer those
+//! are, the sooner it is repeated, and a situation that owns none is forgotten. A moment is *new*
+//! if no situation owns it and reaches it reliably, and otherwise *old*.
 //!
-//! The input is the run's moments in groups (`LeadSightings`), one for each node and lead. `learn`
-//! counts the faults that were tried, counts the moments, and then adds situations; see
-//! `add_situations`.
+//! The input is the run's moments in groups (`LeadSightings`), one for each node and lead, and the
+//! [`Intent`], which says why the soak chose the run. `Intent::Aim` is a *targeted* run, which
+//! repeats a lead and injects faults at its targets. `learn` has three steps:
 //!
-//! An [`Intent`] says why the soak chose the run. `Intent::Aim` is a *targeted* run, which repeats
-//! a lead and injects faults at its targets.
+//! 1. `count_tries` notes which faults a targeted run has tried.
+//! 2. `count_moments` updates the rarity of each moment.
+//! 3. `keep_leads` adds situations and targets, by the rules of `add_situations`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,8 +47,10 @@ use super::sightings::{LeadSightings, Sighting, aim_of};
 /// often just a warning.
 const NEW_LINES_MIN: usize = 3;
 
-/// Learns from a run, and returns the leads that have shown new file operations. A lead that the
-/// soak cannot repeat leaves its moments to other leads.
+/// Learns from a run, and returns the leads that have shown new calls.
+///
+/// `can_repeat` says whether this soak can repeat a remembered lead. If it cannot, the moments that
+/// the lead owns count as new, so that another lead can take them.
 pub fn learn(
     memory: &mut MomentMemory,
     plan: &Plan,
@@ -78,12 +83,14 @@ fn keep_leads(
 ) -> Vec<MomentLead> {
     match intent {
         // Keep no lead of the soak's first runs (`Opening`), or of its runs with much data
-        // (`Stretch`). A node there may start a new file of its log by chance, during one of many
-        // faults. That fault would own the moment, and its repetitions would wait for it in vain.
+        // (`Stretch`). In these, a node may start a new file of its log by chance, during one of
+        // many faults. The lead with that fault would own the moment, although the fault did not
+        // cause it. Runs that repeat the lead would then wait for the moment in vain.
         Intent::Opening | Intent::Stretch => Vec::new(),
         // Keep no lead of a failed run with random (`Blind`) or targeted (`Aim`) faults. Its
         // repetitions would mostly repeat its failure.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
+        // `Explore` keeps one node away for longer and longer, in order to find moments.
         Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {
             add_situations(memory, groups, can_repeat)
         }
@@ -101,8 +108,9 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
     let Some(node) = parse_node(&lead.node) else {
         return;
     };
-    // Misses do not count after a hit in a failed run: that hit may have left the node unable to
-    // start.
+    // Suppose that one fault hit its moment, and the run failed. That fault may have left the node
+    // unable to start, so that the later faults had to wait in vain. That says nothing about their
+    // moments, so count no misses in such a run.
     let has_hit = report.faults.iter().any(has_hit_its_moment);
     let counts_misses = !has_hit || report.verdict != Conclusion::Invalid;
 
@@ -111,17 +119,17 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
             continue;
         };
         if has_hit_its_moment(fault) && !was_cut_off_already(fault, &report.faults) {
-            let first = Tries {
+            let no_tries_yet = Tries {
                 count: 0,
                 // The total time of all soaks so far.
                 first_after_seconds: memory.seconds,
             };
             let tried = &mut memory.record_mut(&aim.moment).tried;
-            tried.entry(aim.fault).or_insert(first).count += 1;
+            tried.entry(aim.fault).or_insert(no_tries_yet).count += 1;
         }
 
         // Within the situation, a fault that came too late counts as a try too. It might be late in
-        // every run.
+        // every run, and would then stay untried forever.
         let Some(target) = memory.situation_mut(lead).target_mut(&aim.moment) else {
             continue;
         };
@@ -159,8 +167,9 @@ fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
 /// Adds the run's moments to their records. An *occasion* is a group in which a moment came. A
 /// targeted run (`is_repetition`) provokes its moments on purpose, so it adds no occasions.
 fn count_moments(memory: &mut MomentMemory, groups: &[LeadSightings], is_repetition: bool) {
-    // The moments that a node has without any fault recur during every fault, so they count as only
-    // one occasion. The groups without a fault come first.
+    // A moment that a node has without any fault, such as a write to its log, also comes in the
+    // group of every fault. It must not seem more common in a run with more faults, so it counts
+    // only once. This relies on the order of `groups`: those without a fault come first.
     let mut seen_without_fault = BTreeSet::new();
     for group in groups {
         let is_load_alone = group.lead.as_ref().is_some_and(MomentLead::is_load_alone);
@@ -222,8 +231,8 @@ fn add_situations(
         if has_new_calls {
             with_new_calls.push(lead.clone());
         }
-        // A lead with a fault and new calls is ranked by those calls. It must not own routine ones
-        // too.
+        // A situation is ranked by the mean rarity of its own moments. If a fault has shown new
+        // calls, routine ones would lower that rank, so its lead gets none.
         if lead.is_load_alone() || !has_new_calls {
             add_routine_calls(memory, &lead, &old);
         }
@@ -231,9 +240,10 @@ fn add_situations(
             continue;
         }
 
-        // The moments may have come in the recovery from an earlier targeted fault, which
-        // `lead.first` then names. Such a lead gets no old calls, because they could not be told
-        // from the same calls before that fault.
+        // Choose the times from which old calls become targets too. `lead.first` is set if the
+        // moments came in the recovery from an earlier targeted fault. Such a lead gets no old
+        // calls, because they could not be told from the same calls before that fault. Of the other
+        // leads, only one with an outage uses the creation of a new file as a marker.
         let (new_work_from, new_file) = match (&lead.first, &lead.outage) {
             (Some(_), _) => (None, None),
             (None, None) => (start_of_new_work(&new), None),
@@ -282,7 +292,7 @@ fn add_calls_during_new_work(
 /// Lets a lead own routine calls, even if other leads own them too. The same call does different
 /// harm at a primary and at a standby, within a large value and between small ones, and in a long
 /// catch-up and without any fault. So each `LeadClass` gets each routine call once.
-fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
+fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, old: &[(Moment, Sighting)]) {
     let Some(class) = LeadClass::of(lead) else {
         return;
     };
@@ -294,7 +304,7 @@ fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Mome
         return;
     }
 
-    for (moment, _) in seen {
+    for (moment, _) in old {
         let is_routine = lead.is_load_alone() || routine.contains(moment);
         if moment.is_on_file() && is_routine && !in_class.contains(moment) {
             let target = owned_target(moment.clone());
@@ -311,6 +321,7 @@ fn unowned_target(moment: Moment) -> MomentTarget {
     MomentTarget::new(moment, false)
 }
 
+/// Returns the moments that are targets in the situations whose lead `fits`.
 fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> BTreeSet<Moment> {
     let situations = memory.situations.iter().filter(|it| fits(&it.lead));
     let targets = situations.flat_map(|it| &it.targets);
@@ -350,8 +361,8 @@ fn first_creation(moments: &[(Moment, Sighting)]) -> Option<(Moment, Duration)> 
     Some((moment.clone(), sighting.first))
 }
 
-/// Returns the time at which a node began to do something new, if these new moments show that it
-/// did.
+/// Returns the time at which a node began to do something new: that of its first new call. Without
+/// a new call, the first new log line counts, but only if there are `NEW_LINES_MIN` of them.
 fn start_of_new_work(new: &[(Moment, Sighting)]) -> Option<Duration> {
     let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
     let signs = match calls.len() {

@@ -6,7 +6,8 @@
 //!       the outage                     targeted faults, at trigger points
 //! ```
 //!
-//! The *load* is this whole time, in which the clients work.
+//! The *load* is this whole time, in which the clients work. The code calls a targeted fault an
+//! *aim*.
 
 use std::time::Duration;
 
@@ -15,11 +16,11 @@ use tribunal_plan::Plan;
 /// The time that a restarted node needs until its peers find it again.
 const REJOIN: Duration = Duration::from_millis(1_500);
 
-/// The time for the targeted faults of one run, unless its system is slow.
-const ATTACK_TIME: Duration = Duration::from_secs(30);
+/// The least time for the targeted faults of a run without `--time`.
+const TIME_FOR_AIMS: Duration = Duration::from_secs(30);
 
-/// The bounds on the number of targeted faults that a run has room for. Each but the first can also
-/// interrupt a recovery.
+/// The bounds on the number of targeted faults that a run has room for. With two or more, a
+/// fault can also hit the node while it recovers from the previous one.
 const AIMS_MIN: usize = 2;
 const AIMS_MAX: usize = 12;
 
@@ -30,7 +31,8 @@ const CALM_END: Duration = Duration::from_secs(1);
 pub struct SteeringPace {
     /// The time from the kill of a node until it is back at work.
     pub recovery: Duration,
-    /// The shortest load that is worth the start and the checks of a run.
+    /// The shortest useful load. A shorter run would spend too much of its time on starting the
+    /// cluster and on the checks.
     least_load: Duration,
     /// The length of the load, if the user has set it with `--time`.
     pub fixed_load: Option<Duration>,
@@ -49,10 +51,11 @@ impl SteeringPace {
     }
 
     /// Returns the number of targeted faults that a run has time for, if it first keeps a node away
-    /// for `outage`. A long outage is costly to repeat, so the faults get at least as much time as
-    /// it took.
+    /// for `outage`. Each fault takes one `recovery`. A long outage is costly to repeat, so the
+    /// faults get at least as much time as the outage. With a recovery of 6 s, a run has 5 faults,
+    /// and 8 after an outage of 48 s.
     pub fn aims_max(self, outage: Duration) -> usize {
-        let wanted_time = ATTACK_TIME.max(self.least_load).max(outage);
+        let wanted_time = TIME_FOR_AIMS.max(self.least_load).max(outage);
         // With `--time`, the faults get half of the load. The rest is for the outage and the last
         // recovery.
         let time = self.fixed_load.map_or(wanted_time, |load| load / 2);

@@ -19,8 +19,17 @@
 //! score              = weight of the fault × weight_of_lead × dueness × the sum of the targets' weights
 //! ```
 //!
-//! Both also get a random `JITTER`. The weights are judgement, not measurement. Only their order
-//! matters much.
+//! | factor | is lower if |
+//! |---|---|
+//! | `rarity` | more faults and loads have led to the moment by chance |
+//! | `novelty` | this kind of fault was tried at the moment before |
+//! | `weight_of_moment` | the moment is a log line, or the sync of a file that never changes |
+//! | `reliability` | faults have lately waited for the moment in vain |
+//! | `weight_of_lead` | the lead has no long outage, or has an unusual workload |
+//! | `dueness` | the situation and the kind of fault have had more tries |
+//!
+//! The weight and the score also get a random `JITTER`. The weights are judgement, not measurement.
+//! Only their order matters much.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -146,14 +155,16 @@ pub fn rank(
 /// is still starting. So such kinds need a contract that covers `restart-storm`, which kills a node
 /// again and again as it starts.
 pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
+    // Each service has its own contract, so take the plan for only the node's service.
     let services = usual.system.services_alone();
     let service = services.iter().find(|(it, _)| it.nodes().contains(&node));
     let system = service.map_or(&usual.system, |(_, alone)| alone);
     let survives_storm = system.fault_budget().of(FaultKind::RestartStorm) > 0;
 
+    let may_end_node = survives_storm || usual.faults.is_beyond_contract;
+
     let mut kinds = usual.kinds_for(node);
-    kinds
-        .retain(|kind| survives_storm || usual.faults.is_beyond_contract || !kind.ends_processes());
+    kinds.retain(|kind| may_end_node || !kind.ends_processes());
     kinds
 }
 
@@ -167,6 +178,7 @@ struct FaultRanker<'a> {
     memory: &'a MomentMemory,
     fault: FaultKind,
     fault_weight: f64,
+    /// The `freshness` of this kind of fault, from its tries in all situations.
     fault_freshness: f64,
     usual_workload: &'a str,
     pace: SteeringPace,
@@ -176,7 +188,7 @@ struct FaultRanker<'a> {
 impl FaultRanker<'_> {
     /// Returns the attack on a situation's best targets, or `None` if it has no moment to target.
     fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
-        let of_new_work = self.rarity_of_new_work(situation);
+        let rarity_of_situation = self.rarity_of_own_moments(situation);
         let mut weighed = Vec::new();
         for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
             // A common call is worth a fault only because it comes during something rare. So it
@@ -184,18 +196,21 @@ impl FaultRanker<'_> {
             let rarity = if target.is_own || target.since.is_some() {
                 self.rarity(target)
             } else {
-                of_new_work
+                rarity_of_situation
             };
-            let weight = rarity * self.worth(target) * rng.random_range(JITTER);
+            let weight = rarity * self.weight_without_rarity(target) * rng.random_range(JITTER);
             weighed.push(WeighedTarget { target, weight });
         }
         weighed.sort_by(|one, other| other.weight.total_cmp(&one.weight));
+
+        // Keep as many of the best targets as the run has time for.
         let outage = situation.lead.outage.as_ref().map(Outage::length);
         let aims_max = self.pace.aims_max(outage.unwrap_or_default());
         weighed.truncate(aims_max);
 
-        let of_situation = self.weight_of_lead(&situation.lead) * self.dueness(situation, aims_max);
-        let of_targets: f64 = weighed.iter().map(|it| it.weight).sum();
+        let weight_of_situation =
+            self.weight_of_lead(&situation.lead) * self.dueness(situation, aims_max);
+        let weight_of_targets: f64 = weighed.iter().map(|it| it.weight).sum();
 
         let aims = weighed.into_iter().map(|WeighedTarget { target, .. }| {
             let aim = Aim {
@@ -213,7 +228,10 @@ impl FaultRanker<'_> {
                 .filter_map(|it| Some((it.moment.clone(), it.since.clone()?)))
                 .collect(),
             miss_share: miss_share(situation),
-            score: self.fault_weight * of_situation * of_targets * rng.random_range(JITTER),
+            score: self.fault_weight
+                * weight_of_situation
+                * weight_of_targets
+                * rng.random_range(JITTER),
         };
         (!attack.aims.is_empty()).then_some(attack)
     }
@@ -240,6 +258,7 @@ impl FaultRanker<'_> {
         }
     }
 
+    /// Returns whether a fault can wait for this target's moment on this host.
     fn is_aimable(&self, target: &MomentTarget) -> bool {
         let record = self.memory.record_of(&target.moment);
         let is_visible = self.can_intercept || !target.moment.is_on_file();
@@ -247,7 +266,7 @@ impl FaultRanker<'_> {
     }
 
     /// Returns the factors of a target's weight other than its rarity, from 0 to 1.
-    fn worth(&self, target: &MomentTarget) -> f64 {
+    fn weight_without_rarity(&self, target: &MomentTarget) -> f64 {
         let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
@@ -282,8 +301,9 @@ impl FaultRanker<'_> {
         }
     }
 
-    /// Returns the rarity of a moment, or of its `since`, from 0 to 1. It is 1 if only one fault,
-    /// or the load of only one run, has ever led to the moment.
+    /// Returns the rarity of a moment, or of its `since`, from 0 to 1. That is one divided by the
+    /// number of its *occasions*: the times that a fault or a load has led to it, in runs that did
+    /// not try to bring it about.
     fn rarity(&self, target: &MomentTarget) -> f64 {
         let record = self
             .memory
@@ -293,22 +313,23 @@ impl FaultRanker<'_> {
 
     /// Returns the mean rarity of a situation's own calls, or of its own lines if it has no calls.
     /// Those that have stopped coming count less.
-    fn rarity_of_new_work(&self, situation: &Situation) -> f64 {
+    fn rarity_of_own_moments(&self, situation: &Situation) -> f64 {
         let own = situation.targets.iter().filter(|it| it.is_own);
         let (calls, lines): (Vec<_>, Vec<_>) = own.partition(|it| it.moment.is_on_file());
-        let (signs, weight) = if calls.is_empty() {
+        let (moments, weight) = if calls.is_empty() {
             (lines, WITHOUT_NEW_CALLS_WEIGHT)
         } else {
             (calls, 1.0)
         };
 
-        let each = signs.iter().map(|it| self.rarity(it) * reliability(it));
-        weight * each.sum::<f64>() / signs.len().max(1) as f64
+        let each = moments.iter().map(|it| self.rarity(it) * reliability(it));
+        weight * each.sum::<f64>() / moments.len().max(1) as f64
     }
 }
 
-/// Returns a factor that falls with each run's worth of tries. It keeps a situation with many
-/// moments, or the best kind of fault, from getting all runs.
+/// Returns a factor that falls with the number of `tries`, counted in runs of `aims_max` faults: 1,
+/// then 1/2, then 1/3. It keeps a situation with many moments, or the best kind of fault, from
+/// getting all runs.
 fn freshness(tries: u64, aims_max: usize) -> f64 {
     let runs = tries as f64 / aims_max as f64;
     1.0 / (1.0 + runs)

@@ -2,7 +2,7 @@
 //!
 //! - `explore` keeps a node away, to see what it does on its return. Say that n3 renames a snapshot
 //!   file after 12 s away. That is a trigger point, which the code calls a *moment*. The load and
-//!   the outage are its *lead*.
+//!   the outage that led up to it are its *lead*.
 //! - `attack` repeats a lead, and injects faults at its moments: it keeps n3 away again, and kills
 //!   it at that rename. Each such targeted fault is an `Aim`.
 //!
@@ -12,11 +12,12 @@
 //!                                   '── all aimed faults wait ──────'
 //! ```
 //!
-//! A node that is ended while it catches up must begin again. So one outage serves several targeted
-//! faults, and each but the first also interrupts a recovery.
+//! A node that is killed while it catches up must begin again, and passes through the same moments.
+//! So one outage serves several targeted faults. They all begin to wait at the same time, and each
+//! fires when its moment comes. Each but the first also interrupts a recovery.
 //!
-//! The parameter `usual` is the plan that the user's options give. `pace.recovery` is the time from
-//! a kill until the node is back at work, and `pace.fixed_load` is `--time`.
+//! The parameter `user_plan` is the plan that the user's options give. `pace.recovery` is the time
+//! from a kill until the node is back at work, and `pace.fixed_load` is `--time`.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -34,7 +35,8 @@ use tribunal_report::moments::{Aim, Moment, MomentLead, Outage};
 use super::pace::SteeringPace;
 use super::ranking::Attack;
 
-const SECOND: Duration = Duration::from_secs(1);
+/// The time into the load at which an attack begins.
+const ATTACK_START: Duration = Duration::from_secs(1);
 
 /// The length of the load before the first outage of an exploration. It shows the moments that need
 /// no fault.
@@ -50,24 +52,25 @@ const CATCH_UP: Duration = Duration::from_secs(3);
 /// The time by which the targeted faults begin to wait before the node returns.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// The factor by which an outage is longer when it is repeated, since one that was just long enough
-/// may not be so again. It grows further if the moments did not come.
-const MARGIN: f64 = 1.25;
+/// The factor by which an outage is longer when it is repeated. An outage of 12 s may have been
+/// just long enough to need a snapshot, and fall short the next time.
+const OUTAGE_FACTOR: f64 = 1.25;
 const OUTAGE_MAX: Duration = Duration::from_secs(80);
 
-/// The length of a fault that ends a node, which restarts at once. `SILENCED_FOR`, the length of a
-/// pause or a cut, outlasts the usual time limit for an election.
+/// The length of a targeted fault that ends a node, which restarts at once.
 const ENDED_FOR: Duration = Duration::from_millis(200);
+/// The length of a targeted pause or cut, which outlasts the usual election timeout.
 const SILENCED_FOR: Duration = Duration::from_secs(2);
 
-/// The latest occurrence of a call that a fault may wait for, if the same fault was tried at that
-/// call before.
+/// A fault that is tried at the same file operation again may wait for a later occurrence of it,
+/// such as the third rename. This is the highest such number.
 const REPEAT_ORDINAL_MAX: u64 = 4;
 
 /// Some outages also have changes of leader, so that the node returns to a cluster that has held
 /// elections without it. This is their number, if there is time.
 const LEADER_CHANGES: u32 = 3;
 const LEADER_CHANGE_INTERVAL: Duration = Duration::from_secs(2);
+const LEADER_AWAY_FOR: Duration = Duration::from_secs(1);
 
 pub struct SteeredSchedule {
     pub faults: Vec<ScheduledFault>,
@@ -77,9 +80,13 @@ pub struct SteeredSchedule {
 
 /// Schedules these outages one after the other, as far as they fit. Returns `None` if the run is
 /// not possible.
-pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<SteeredSchedule> {
+pub fn explore(
+    user_plan: &Plan,
+    outages: &[Outage],
+    pace: SteeringPace,
+) -> Option<SteeredSchedule> {
     let mut faults = Vec::new();
-    let steady = if usual.system.nodes == 1 {
+    let steady = if user_plan.system.nodes == 1 {
         STEADY_LOAD_OF_ONLY_NODE
     } else {
         STEADY_LOAD
@@ -92,15 +99,19 @@ pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<S
         if !pace.has_room_until(at + outage.length()) {
             break;
         }
-        faults.extend(keep_away(usual, outage, at, outage.length())?);
+        faults.extend(keep_away(user_plan, outage, at, outage.length())?);
         at += outage.length() + pace.recovery + CATCH_UP;
     }
-    checked(usual, faults, pace.load_for(at))
+    finish_schedule(user_plan, faults, pace.load_for(at))
 }
 
 /// Repeats a lead, and targets faults at its moments. Returns `None` if the run is not possible.
+///
+/// 1. Schedule the lead's outage, if it has one.
+/// 2. List the targeted faults, and make the load long enough for a recovery after each.
+/// 3. Schedule each of them, with the time from which it waits for its moment.
 pub fn attack(
-    usual: &Plan,
+    user_plan: &Plan,
     attack: &Attack,
     pace: SteeringPace,
     rng: &mut ChaCha8Rng,
@@ -108,12 +119,13 @@ pub fn attack(
     let (lead, mut faults) = (&attack.lead, Vec::new());
     // The time from which the targeted faults wait for their moments, and the time at which the
     // node returns.
-    let (mut waits_from, mut back_at) = (SECOND, SECOND);
+    let (mut waits_from, mut back_at) = (ATTACK_START, ATTACK_START);
     if let Some(outage) = &lead.outage {
-        // `miss_share` is the share of the lead's moments that did not come the last time.
-        let lasts = outage.length().mul_f64(MARGIN + attack.miss_share);
+        // `miss_share` is the share of the lead's moments that did not come the last time. The
+        // outage may have been too short for them, so it grows by that share too.
+        let lasts = outage.length().mul_f64(OUTAGE_FACTOR + attack.miss_share);
         let lasts = whole_ms(lasts.min(OUTAGE_MAX));
-        faults = keep_away(usual, outage, SECOND, lasts)?;
+        faults = keep_away(user_plan, outage, ATTACK_START, lasts)?;
         back_at += lasts;
         // The moments came either during the outage, or after the return. In the second case, the
         // faults need not wait any earlier.
@@ -133,38 +145,39 @@ pub fn attack(
         return None;
     }
 
-    // Spread out the faults at moments of the plain load, so that none comes in the recovery from
-    // another.
+    // If the lead is only the load, its moments come all the time. Faults that waited together
+    // would then fire in quick succession, each in the recovery from another. So leave a `gap`
+    // between them.
     let is_spread = lead.is_load_alone();
     let gap = (length - waits_from - SILENCED_FOR) / (aims.len() as u32 + 1);
     let node = parse_node(&lead.node)?;
-    for (place, (aim, tries)) in (0..).zip(aims) {
+    for (position, (aim, tries)) in (0..).zip(aims) {
         let at = if is_spread {
-            whole_ms(waits_from + gap * place)
+            whole_ms(waits_from + gap * position)
         } else {
             waits_from
         };
         // A first try waits for the call's first occurrence. Each further try may wait for a later
         // one.
         let ordinals = 1..=REPEAT_ORDINAL_MAX.min(tries + 1);
-        let mut fault = aimed_fault(usual, aim, ordinals, (node, at), rng)?;
-        // A common call may count only after a rare one, its precursor, such as the creation of a
-        // snapshot.
+        let mut fault = aimed_fault(user_plan, aim, ordinals, (node, at), rng)?;
+        // A common file operation, such as a sync, may be of interest only after a rare one, such
+        // as the creation of a snapshot. The fault then first waits for that *precursor*.
         fault.since = attack.precursors.get(&aim.moment).and_then(as_precursor);
         faults.push(fault);
     }
-    checked(usual, faults, length)
+    finish_schedule(user_plan, faults, length)
 }
 
 /// Returns whether this soak can repeat a lead. The earlier soak that found it may have had more
 /// nodes, faults or time.
-pub fn can_repeat(usual: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
-    let find_node = |name: &str| parse_node(name).filter(|node| *node <= usual.system.nodes);
+pub fn can_repeat(user_plan: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
+    let find_node = |name: &str| parse_node(name).filter(|node| *node <= user_plan.system.nodes);
     let may_hit = |name: &str, kind: FaultKind| {
-        find_node(name).is_some_and(|node| usual.kinds_for(node).contains(&kind))
+        find_node(name).is_some_and(|node| user_plan.kinds_for(node).contains(&kind))
     };
     let is_possible = |outage: &Outage| {
-        let end = SECOND + outage.length().mul_f64(MARGIN) + SILENCED_FOR;
+        let end = ATTACK_START + outage.length().mul_f64(OUTAGE_FACTOR) + SILENCED_FOR;
         may_hit(&outage.node, outage.fault) && pace.has_room_until(end)
     };
 
@@ -183,8 +196,10 @@ fn as_precursor(moment: &Moment) -> Option<Precursor> {
     })
 }
 
+/// Returns a fault that waits for the moment of `aim`, from the time `at` on. For a file operation,
+/// it waits for the nth occurrence, where n is a random one of `ordinals`.
 fn aimed_fault(
-    usual: &Plan,
+    user_plan: &Plan,
     aim: &Aim,
     ordinals: RangeInclusive<u64>,
     (node, at): (Node, Duration),
@@ -195,11 +210,12 @@ fn aimed_fault(
     } else {
         SILENCED_FOR
     };
-    let mut fault = fault_on(usual, aim.fault, node, at, lasts)?;
-    // Choose the kind of cut at random, unless the harness relays single messages. A cut must then
-    // lose them. One that only held a message would deliver it in the end, even if its sender
-    // forgot to send it again.
-    if fault.cut.is_some() && !usual.system.info.sends_lines() {
+    let mut fault = fault_on(user_plan, aim.fault, node, at, lasts)?;
+    // A partition can reset connections, or hold their data until the heal. Choose its kind of cut
+    // at random, unless the harness relays single messages (`sends_lines`). In that case keep the
+    // reset, which loses messages. A held message would arrive in the end, and hide a sender that
+    // forgets to send it again.
+    if fault.cut.is_some() && !user_plan.system.info.sends_lines() {
         fault.cut = Cut::DEFAULT.choose(rng).copied();
     }
 
@@ -217,7 +233,7 @@ fn aimed_fault(
 
 /// Returns a fault on one node, or `None` if this kind may not hit the node.
 fn fault_on(
-    usual: &Plan,
+    user_plan: &Plan,
     kind: FaultKind,
     node: Node,
     at: Duration,
@@ -229,29 +245,29 @@ fn fault_on(
         // the node catch up without any help. `aimed_fault` may choose another cut.
         (fault.shape, fault.cut) = (Some(Shape::IsolateOne), Some(Cut::Reset));
     }
-    usual.kinds_for(node).contains(&kind).then_some(fault)
+    user_plan.kinds_for(node).contains(&kind).then_some(fault)
 }
 
 /// Returns the fault of an outage, with the changes of leaders if the contract allows both
 /// together.
 fn keep_away(
-    usual: &Plan,
+    user_plan: &Plan,
     outage: &Outage,
     at: Duration,
     lasts: Duration,
 ) -> Option<Vec<ScheduledFault>> {
     let node = parse_node(&outage.node)?;
-    let alone = vec![fault_on(usual, outage.fault, node, at, lasts)?];
+    let alone = vec![fault_on(user_plan, outage.fault, node, at, lasts)?];
     if !outage.has_leader_changes {
         return Some(alone);
     }
 
     let with_changes = [
         alone.clone(),
-        leader_changes(usual, node, at + lasts, lasts),
+        leader_changes(user_plan, node, at + lasts, lasts),
     ]
     .concat();
-    Some(if is_allowed(usual, &with_changes) {
+    Some(if is_allowed(user_plan, &with_changes) {
         with_changes
     } else {
         alone
@@ -259,12 +275,17 @@ fn keep_away(
 }
 
 /// Disturbs the leader in the second half of an outage. In the first half, the node falls behind.
-fn leader_changes(usual: &Plan, node: Node, end: Duration, lasts: Duration) -> Vec<ScheduledFault> {
-    let allowed = usual.kinds_for(node);
+fn leader_changes(
+    user_plan: &Plan,
+    node: Node,
+    end: Duration,
+    lasts: Duration,
+) -> Vec<ScheduledFault> {
+    let allowed = user_plan.kinds_for(node);
     let kind = [FaultKind::Kill, FaultKind::Pause]
         .into_iter()
         .find(|it| allowed.contains(it));
-    let (Some(kind), Some(leader)) = (kind, usual.leader_of(node)) else {
+    let (Some(kind), Some(leader)) = (kind, user_plan.leader_of(node)) else {
         return Vec::new();
     };
 
@@ -272,31 +293,36 @@ fn leader_changes(usual: &Plan, node: Node, end: Duration, lasts: Duration) -> V
         .rev()
         .map(|it| LEADER_CHANGE_INTERVAL * it);
     let times = before_end.filter(|before| *before <= lasts / 2);
-    let change = |before| ScheduledFault::new(kind, end - before, SECOND, leader.clone());
+    let change = |before| ScheduledFault::new(kind, end - before, LEADER_AWAY_FOR, leader.clone());
     times.map(change).collect()
 }
 
-fn is_allowed(usual: &Plan, faults: &[ScheduledFault]) -> bool {
+fn is_allowed(user_plan: &Plan, faults: &[ScheduledFault]) -> bool {
     let schedule = Schedule {
         faults: faults.to_vec(),
         ..Schedule::default()
     };
-    usual.faults.is_beyond_contract || usual.system.is_promised(&schedule)
+    user_plan.faults.is_beyond_contract || user_plan.system.is_promised(&schedule)
 }
 
-/// Returns the faults as `replay` will read them, or `None` unless the system promises to survive
-/// them.
-fn checked(usual: &Plan, faults: Vec<ScheduledFault>, length: Duration) -> Option<SteeredSchedule> {
+/// Validates the faults and fills in their defaults, by writing the schedule and parsing it again.
+/// The run then has exactly the faults that `replay` will read. Returns `None` if there are none,
+/// or if they are invalid or beyond the contract.
+fn finish_schedule(
+    user_plan: &Plan,
+    faults: Vec<ScheduledFault>,
+    length: Duration,
+) -> Option<SteeredSchedule> {
     let written = Schedule {
         faults,
         ..Schedule::default()
     };
-    let nodes = usual.system.nodes.into();
+    let nodes = user_plan.system.nodes.into();
     let faults = Schedule::parse(Path::new(SCHEDULE), &written.to_json(), nodes)
         .ok()?
         .faults;
 
-    let is_possible = !faults.is_empty() && is_allowed(usual, &faults);
+    let is_possible = !faults.is_empty() && is_allowed(user_plan, &faults);
     is_possible.then_some(SteeredSchedule { faults, length })
 }
 
@@ -314,7 +340,7 @@ mod tests {
 
     /// Returns the faults of an exploration with outages of 1 s and 12 s.
     fn explored(options: Value) -> Option<String> {
-        let usual = resolved(options).unwrap();
+        let user_plan = resolved(options).unwrap();
         let outages = [1, 12].map(|seconds| Outage {
             node: "n3".to_owned(),
             fault: FaultKind::Kill,
@@ -322,9 +348,9 @@ mod tests {
             has_leader_changes: true,
             is_under_way: false,
         });
-        let pace = SteeringPace::new(&usual, Duration::from_millis(500), Duration::ZERO);
+        let pace = SteeringPace::new(&user_plan, Duration::from_millis(500), Duration::ZERO);
 
-        let faults = explore(&usual, &outages, pace)?.faults.into_iter();
+        let faults = explore(&user_plan, &outages, pace)?.faults.into_iter();
         let faults =
             faults.map(|it| format!("{} {}-{}", it.targets, it.at.as_secs(), it.end().as_secs()));
         Some(Vec::from_iter(faults).join(", "))
@@ -346,9 +372,9 @@ mod tests {
             ..lead_at("n5")
         };
         let can = |options| {
-            let usual = resolved(options).unwrap();
-            let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);
-            can_repeat(&usual, &lead, pace)
+            let user_plan = resolved(options).unwrap();
+            let pace = SteeringPace::new(&user_plan, Duration::ZERO, Duration::ZERO);
+            can_repeat(&user_plan, &lead, pace)
         };
 
         assert!(can(json!({ "system": "raft" })));

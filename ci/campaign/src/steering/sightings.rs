@@ -2,8 +2,9 @@
 //!
 //! The code calls a trigger point a `Moment`. It is a kind of event and not a time: a file
 //! operation or a log line with its numbers masked, such as `create snap/tmp*`. To bring one about
-//! again, a run must repeat its conditions, the `MomentLead`: the node, the load, and the fault
-//! that came before. `collect` groups the moments by these:
+//! again, a run must repeat the conditions that led up to it. These are its *lead* (`MomentLead`),
+//! which has nothing to do with a leader: the node, the load, and the fault that came before.
+//! `collect` groups the moments by their lead:
 //!
 //! ```text
 //! node  lead                                   moments
@@ -46,7 +47,7 @@ const LINE_KINDS_MAX: usize = 400;
 /// to remove it.
 const LOCK_FILE_ENDINGS: [&str; 2] = [".pid", ".lock"];
 
-/// The moments that had the same lead.
+/// One row of the table above: the moments of one node that had the same lead.
 pub struct LeadSightings {
     pub node: Node,
     /// The lead, or `None` if no run can repeat it.
@@ -62,21 +63,23 @@ pub struct Sighting {
     pub count: u64,
 }
 
-/// The cause of a moment at a node: the index of a fault, and whether its heal had begun. `None`
-/// means only the load.
+/// The presumed cause of a moment, as `Some((index, is_healing))`: the index of the fault that came
+/// before it, and true if the heal of that fault had begun. `None` means only the load.
 type Cause = Option<(usize, bool)>;
 
 /// Groups a run's moments by their lead. The groups of the plain load come first, and then the
 /// others in the order of their faults.
+///
+/// `load` is the run's workload with its settings, and `intent` says why the soak made this run.
 pub fn collect(
     plan: &Plan,
     report: &RunReport,
     load: &LoadChoice,
     intent: &Intent,
 ) -> Vec<LeadSightings> {
-    // A steered run may also disturb the leader during an outage. These are its only faults that
-    // choose their node by a role. The outage's `has_leader_changes` stands for them, so they are
-    // no causes of their own.
+    // A steered run may also kill or pause the leader during an outage. Such a fault is a part of
+    // the outage (`has_leader_changes`), and no cause of its own. It is easy to recognise, because
+    // no other fault of a steered run chooses its node by a role.
     let is_cause = |fault: &&FaultReport| {
         let is_leader_change = plan.series.is_steered() && fault.has_hit_role();
         fault.outcome != Outcome::Skipped && !is_leader_change
@@ -84,15 +87,18 @@ pub fn collect(
     let mut faults = Vec::from_iter(report.faults.iter().filter(is_cause));
     faults.sort_by_key(|fault| began(fault));
 
-    let mut counts: BTreeMap<(Cause, Node), BTreeMap<Moment, Sighting>> = BTreeMap::new();
-    for (node, moment, times) in calls(plan, report).into_iter().chain(lines(plan, report)) {
+    let mut moments_by_cause: BTreeMap<(Cause, Node), BTreeMap<Moment, Sighting>> = BTreeMap::new();
+    for (node, moment, times) in file_moments(plan, report)
+        .into_iter()
+        .chain(log_moments(plan, report))
+    {
         let name = node_name(node);
-        // Count only the moments from the time in which faults can come.
+        // Faults come only during the load, so earlier and later moments are of no use.
         for at in times
             .into_iter()
             .filter(|at| report.activity.load.contains(at))
         {
-            let group = counts
+            let group = moments_by_cause
                 .entry((find_cause(&faults, &name, at), node))
                 .or_default();
             let unseen = Sighting {
@@ -106,28 +112,33 @@ pub fn collect(
         }
     }
 
-    let groups = counts.into_iter().map(|((cause, node), moments)| {
-        let plain = MomentLead {
-            node: node_name(node),
-            load: load.clone(),
-            outage: None,
-            // This field names a targeted fault that must come first. There is none here.
-            first: None,
-        };
-        let lead = match cause {
-            Some((index, is_healing)) => lead_after(plan, faults[index], is_healing, plain, intent),
-            None => Some(plain),
-        };
-        LeadSightings {
-            node,
-            lead,
-            moments,
-        }
-    });
+    let groups = moments_by_cause
+        .into_iter()
+        .map(|((cause, node), moments)| {
+            let plain = MomentLead {
+                node: node_name(node),
+                load: load.clone(),
+                outage: None,
+                // No targeted fault has to come first.
+                first: None,
+            };
+            let lead = match cause {
+                Some((index, is_healing)) => {
+                    lead_after(plan, faults[index], is_healing, plain, intent)
+                }
+                None => Some(plain),
+            };
+            LeadSightings {
+                node,
+                lead,
+                moments,
+            }
+        });
     groups.collect()
 }
 
-fn calls(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
+/// Returns each node's kinds of file operation, with the times at which they came.
+fn file_moments(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
     let calls = report.activity.calls.iter();
     let calls = calls.filter(|it| !is_lock_file(&it.files)).map(|it| {
         let moment = moment_at(plan, it.node, Some(it.action), &it.files);
@@ -140,7 +151,8 @@ fn is_lock_file(pattern: &str) -> bool {
     LOCK_FILE_ENDINGS.iter().any(|it| pattern.ends_with(it))
 }
 
-fn lines(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
+/// Returns each node's kinds of log line, with the times at which they came.
+fn log_moments(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
     let mut all = Vec::new();
     for folder in node_folders(&report.run) {
         let Some(node) = parse_node(&folder.name) else {
@@ -149,6 +161,8 @@ fn lines(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> 
 
         let mut times: HashMap<String, Vec<Duration>> = HashMap::new();
         for line in folder.read_log(report.began_unix_ms, &[]).lines {
+            // Times count from the beginning of the history, so a line from before has a negative
+            // one. `pattern_of` masks the numbers in a line.
             if let Some(at_ms @ 0..) = line.at_ms.filter(|_| is_message(&line.text))
                 && let Some(pattern) = pattern_of(&line.text)
                 && (times.len() < LINE_KINDS_MAX || times.contains_key(&pattern))
@@ -164,6 +178,8 @@ fn lines(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> 
     all
 }
 
+/// Builds a moment of a node's service. With an `action`, it is a file operation, and `pattern`
+/// matches the files. Without one, `pattern` matches a log line.
 fn moment_at(plan: &Plan, node: Node, action: Option<FileAction>, pattern: &str) -> Moment {
     let service = plan.system.info.stack().and_then(|it| it.service_of(node));
     Moment {
@@ -173,7 +189,8 @@ fn moment_at(plan: &Plan, node: Node, action: Option<FileAction>, pattern: &str)
     }
 }
 
-/// Returns the moment of this node at which a fault was targeted, if any.
+/// Describes a targeted fault on this node as an `Aim`: its kind, and the moment that it waited
+/// for. Returns `None` if it waited for no moment.
 pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
     let moment = match fault.after? {
         TriggerEvent::Log(pattern) => moment_at(plan, node, None, pattern.as_str()),
@@ -226,8 +243,9 @@ fn lead_after(
         return None;
     }
 
-    // The moments followed a targeted fault. Their lead is the one that this run repeated, with
-    // that fault in `first`. A lead has at most one such fault, and only on its own node.
+    // The moments came in the recovery from a targeted fault. To reach them again, a run must do
+    // what this run did: repeat the lead `repeated`, and then inject that fault. The field `first`
+    // holds the fault. It has room for only one, which must hit the lead's own node.
     let is_targeted = fault.after.is_some();
     if is_targeted {
         let Intent::Aim(repeated) = intent else {
@@ -258,9 +276,10 @@ fn lead_after(
         is_under_way: !is_healing,
     };
     match intent {
-        // These runs had the outage by chance or from a scenario, so it stays as it was measured.
+        // These runs are not steered. They had the outage by chance or from a scenario, so it stays
+        // as it was measured.
         Intent::Opening | Intent::Blind | Intent::Stretch => {}
-        // This run planned its outages, perhaps with changes of leader.
+        // This run planned a `ladder` of ever longer outages, perhaps with changes of leader.
         Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
         // This run repeated a lead, and made its outage somewhat longer to be safe. Use the
         // original length, so that the moments are added to that lead and not to a new one.

@@ -24,8 +24,9 @@
 //! await catch-up at away --optional
 //! ```
 //!
-//! Each takes a minute or two, and has little to vary. So all three come once, in the middle of a
-//! short soak, as far as its time allows. In a long soak, they then take turns now and then.
+//! A stretch takes a minute or two, and hardly varies, so a soak has few of them. The first three
+//! come one after the other, as far as the soak's time allows. They begin after ten minutes, or in
+//! the middle of a short soak. After that, one comes every ten minutes (`StretchQueue`).
 
 use std::time::Duration;
 
@@ -53,9 +54,11 @@ const LARGE_VALUES: &str = "await 100 MB --within 45s --optional";
 /// The step that slows a link in each direction, as between two continents.
 const SLOW_LINK: &str = "delay away --strength 50ms";
 
-/// The length of the silent cut. Linux doubles the time between retransmissions, starting from 200
-/// ms plus the round trip. So one comes after 51 s, or up to 10 s later on a busy host, and the
-/// next after at least 102 s. A node that relies on TCP then stays silent for 40 s after the heal.
+/// The length of the silent cut, which ends early in a long gap between TCP's retransmissions.
+///
+/// Linux doubles the gap each time, starting from 200 ms plus the round trip. So it retransmits at
+/// 51 s, or as late as 61 s on a busy host, and then not before 102 s. The cut ends at 62 s, so a
+/// node that relies on TCP stays silent for another 40 s.
 const SILENCE: &str = "hold 62s";
 
 /// The pause between the silent cut and the kills. A cluster may have evicted the silent node, and
@@ -76,24 +79,26 @@ const ALL: [Stretch; 3] = [
     Stretch::SilentCut,
 ];
 
-/// The stretches of a soak, in their turns.
+/// Decides when a soak runs a stretch, and which. The stretches take turns.
 pub struct StretchQueue {
     /// The index of the first stretch. Short soaks and shards begin with different ones.
     first: usize,
+    /// The number of stretches so far.
     taken: usize,
     /// The time of the soak from which the next stretch is due.
     due: Duration,
 }
 
 impl StretchQueue {
-    pub fn new(first: usize, limit: Duration) -> StretchQueue {
+    pub fn new(first: usize, soak_time: Duration) -> StretchQueue {
         StretchQueue {
             first: first % ALL.len(),
             taken: 0,
-            due: INTERVAL.min(limit / 2),
+            due: INTERVAL.min(soak_time / 2),
         }
     }
 
+    /// Returns the next stretch, if one is due after the time that has `passed`, and still fits.
     pub fn take_due(&mut self, passed: Duration, time_left: Duration) -> Option<Stretch> {
         if passed < self.due || time_left < STRETCH_TIME {
             return None;
@@ -101,6 +106,7 @@ impl StretchQueue {
 
         let stretch = ALL[(self.first + self.taken) % ALL.len()];
         self.taken += 1;
+        // Until each stretch has had a turn, the next one is due at once.
         if self.taken >= ALL.len() {
             self.due = passed + INTERVAL;
         }
@@ -110,8 +116,9 @@ impl StretchQueue {
 
 /// Writes the steps of stretches, as far as the system and the user's flags allow them.
 struct StretchWriter<'a> {
-    /// The plan that the user's options give.
+    /// The plan of an ordinary run with the user's options.
     usual: &'a Plan,
+    /// The first service that has clients. All faults hit its nodes.
     service: &'a ServiceLayout,
     /// True if the nodes run in the virtual network, which can delay and drop packets.
     has_switch: bool,
@@ -164,6 +171,7 @@ impl Stretch {
 }
 
 impl StretchWriter<'_> {
+    /// Returns the step that chooses the node `away`: a follower, if the cluster reports a leader.
     fn name_away(&self) -> String {
         let role = match self.service.leader {
             Some(_) if self.service.is_cluster => "follower",
@@ -176,7 +184,7 @@ impl StretchWriter<'_> {
     /// has no time to catch up before its link is slow.
     fn large_state(&self) -> Vec<String> {
         let mut steps = Vec::new();
-        if self.has_ballast(None) {
+        if self.can_write_numbers() {
             steps = self.miss_ballast(
                 MANY_KEYS,
                 &[FaultKind::Pause, FaultKind::Partition, FaultKind::Kill],
@@ -194,7 +202,7 @@ impl StretchWriter<'_> {
     /// Returns the steps for large values. A kill is preferred, since a killed node gets none of
     /// them from the buffers of its connections.
     fn large_values(&self) -> Option<Vec<String>> {
-        if !self.has_ballast(Some("text")) {
+        if !self.can_write_texts() {
             return None;
         }
         let mut steps = self.miss_ballast(
@@ -209,6 +217,7 @@ impl StretchWriter<'_> {
     /// timers. The heal of a partition would get the connections going again at once. Then enough
     /// other nodes are killed that the cluster needs the node that was cut off.
     fn silent_cut(&self) -> Option<Vec<String>> {
+        // Losing all packets amounts to a partition, so the service must allow one too.
         if !self.may_hit_packets(FaultKind::Loss) || !self.service.allows(FaultKind::Partition, 1) {
             return None;
         }
@@ -216,35 +225,40 @@ impl StretchWriter<'_> {
         let mut steps = Vec::from(cut.map(str::to_owned));
 
         // The number of nodes that may be away while the service still promises to serve.
-        let spare = self.service.spare_nodes;
-        // Spare the leader, since a new one would use other connections.
-        let stay = match self.service.leader {
+        let kills = self.service.spare_nodes;
+        // Do not kill the leader, which the script names `head`. A new leader would use other
+        // connections than those that were cut.
+        let spared = match self.service.leader {
             Some(_) => vec!["away", "head"],
             None => vec!["away"],
         };
-        let has_enough = spare + stay.len() <= self.service.nodes.len();
-        if spare > 0 && has_enough && self.service.allows(FaultKind::Kill, spare) {
+        let has_enough = kills + spared.len() <= self.service.nodes.len();
+        if kills > 0 && has_enough && self.service.allows(FaultKind::Kill, kills) {
             if self.service.leader.is_some() {
                 steps.insert(0, format!("head = leader{}", self.of));
             }
             steps.push(format!(
-                "others = any {spare}{} except {}",
+                "others = any {kills}{} except {}",
                 self.of,
-                stay.join(",")
+                spared.join(",")
             ));
             steps.extend([REJOIN, "kill others", "await survivors"].map(str::to_owned));
         }
         Some(steps)
     }
 
-    /// Returns steps that keep the node away while the ballast is written, by the first of `kinds`
-    /// that it may get. If the system needs all its nodes, the node restarts afterwards instead.
+    /// Returns the steps around `ballast`, the step that writes it.
+    ///
+    /// If the service can do without a node, the first allowed fault of `kinds` keeps the node away
+    /// meanwhile. Otherwise all nodes take the ballast, and the node is killed and restarted at
+    /// once afterwards, if kills are allowed.
     fn miss_ballast(&self, ballast: &str, kinds: &[FaultKind]) -> Vec<String> {
         let mut steps = Vec::from(["load off", ballast, "load on"].map(str::to_owned));
         let kind = kinds.iter().find(|it| self.service.allows(**it, 1));
         match kind {
             Some(kind) if self.service.promises_failover() => {
-                // Requests to a node that is away stay open, so the load stops first.
+                // The fault comes after `load off`, since requests to a node that is away stay
+                // open.
                 steps.insert(1, format!("{kind} away"));
                 steps.push("heal away".to_owned());
             }
@@ -260,6 +274,14 @@ impl StretchWriter<'_> {
         // The wait is optional, since not every system reports the positions of its replicas.
         let step = "await catch-up at away --optional";
         self.service.is_cluster.then(|| step.to_owned())
+    }
+
+    fn can_write_numbers(&self) -> bool {
+        self.has_ballast(None)
+    }
+
+    fn can_write_texts(&self) -> bool {
+        self.has_ballast(Some("text"))
     }
 
     /// Returns whether the workload can write ballast with this text, or with a small number for
@@ -281,8 +303,9 @@ impl StretchWriter<'_> {
         load.ballast(&*workload, 0, text).is_some()
     }
 
-    /// Returns whether this fault on packets may be used. The default faults lack such kinds but
-    /// allow them here, while a list from the user is final.
+    /// Returns whether this fault on packets may be used. Such kinds are not among the default
+    /// faults, but a stretch may use them unless the user has listed the faults and left them out.
+    /// The service's contract (`budget`) must allow them too.
     fn may_hit_packets(&self, kind: FaultKind) -> bool {
         let is_wanted = self.usual.faults.is_default || self.service.kinds.contains(&kind);
         is_wanted && self.has_switch && self.service.is_cluster && self.service.budget.of(kind) > 0

@@ -11,6 +11,9 @@
 //!
 //! A later start, after all nodes were killed, skips `prepare`, `setup` and the services with
 //! `once`, because their results are on the disks.
+//!
+//! The services together are the *stack*. Each is started by a future of its own, and these futures
+//! wait for each other through the channel `StackStart::stages`.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -42,7 +45,9 @@ pub type OnWait<'a> = &'a (dyn Fn(Node, &str) + Sync);
 /// Distinguishes the first start of a cluster from a restart on existing files.
 #[derive(Clone, Copy)]
 enum Occasion<'a> {
+    /// The first start, which fails when the `StartWatch` gives up.
     First(&'a StartWatch<'a>),
+    /// A restart, which has no time limit here, and only reports what it waits for.
     Again(OnWait<'a>),
 }
 
@@ -50,9 +55,16 @@ enum Occasion<'a> {
 struct StackStart<'a> {
     cluster: &'a LiveCluster,
     occasion: Occasion<'a>,
-    /// The services whose processes run, each with the time it took to become ready. `None` until
-    /// it is ready.
-    started: watch::Sender<BTreeMap<String, Option<Duration>>>,
+    /// The stage of each service. A service has no entry until it has started.
+    stages: watch::Sender<BTreeMap<String, Stage>>,
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    /// The processes run, but the service is not ready yet.
+    Started,
+    /// The service is ready, and took this long to get ready.
+    Ready(Duration),
 }
 
 /// Starts all services for the first time. Returns the time that each took to become ready. A slow
@@ -83,6 +95,7 @@ pub fn restart_limit(cluster: &LiveCluster) -> Duration {
         .unwrap_or_default()
 }
 
+/// Returns the time allowed for a service to restart, including the wait for its dependencies.
 fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration {
     let dependencies = service
         .depends_on
@@ -110,12 +123,13 @@ async fn start_all(
     cluster: &LiveCluster,
     occasion: Occasion<'_>,
 ) -> Result<BTreeMap<String, Duration>, StartFailure> {
-    // Allow restarts of nodes that exit, and forget the exits before this start.
+    // The harness restarts some nodes that exit by themselves. Turn that on, and forget the exits
+    // before this start.
     cluster.restarts().begin().await;
     let start = &StackStart {
         cluster,
         occasion,
-        started: watch::Sender::default(),
+        stages: watch::Sender::default(),
     };
 
     let services = cluster.stack().services();
@@ -170,23 +184,28 @@ impl StackStart<'_> {
                 took
             }
         };
-        self.publish(service, Some(took));
+        self.publish(service, Stage::Ready(took));
         Ok(())
     }
 
-    /// Tells dependent services that a service has started (`None`) or is ready (`Some`).
-    fn publish(&self, service: &StackService, took: Option<Duration>) {
-        self.started.send_modify(|all| {
-            all.insert(service.name.clone(), took);
+    /// Tells dependent services that a service has reached a stage.
+    fn publish(&self, service: &StackService, stage: Stage) {
+        self.stages.send_modify(|all| {
+            all.insert(service.name.clone(), stage);
         });
     }
 
+    /// Waits until a service is ready. Returns the time that it took to get ready.
     async fn await_ready(&self, name: &str) -> Duration {
-        let mut started = self.started.subscribe();
-        let all = started
-            .wait_for(|all| matches!(all.get(name), Some(Some(_))))
+        let mut stages = self.stages.subscribe();
+        let all = stages
+            .wait_for(|all| matches!(all.get(name), Some(Stage::Ready(_))))
             .await;
-        all.expect("the sender lives")[name].unwrap_or_default()
+        let stage = all.expect("the sender lives")[name];
+        match stage {
+            Stage::Ready(took) => took,
+            Stage::Started => unreachable!("the wait ends only when the service is ready"),
+        }
     }
 
     async fn await_dependency(&self, service: &StackService, needed: &str) {
@@ -194,7 +213,7 @@ impl StackStart<'_> {
         if container.and_then(|it| it.depends_on.get(needed)) == Some(&Condition::Started) {
             // Wait until the dependency has started, and then only briefly for it to be ready.
             let _ = self
-                .started
+                .stages
                 .subscribe()
                 .wait_for(|all| all.contains_key(needed))
                 .await;
@@ -235,10 +254,10 @@ impl StackStart<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes of a service are ready. Returns the service's start time: how long
-    /// after this call a probe last found it not ready.
+    /// Waits until all nodes of a service are ready. Returns the time that the service took. That
+    /// is measured up to the last probe that failed, so it is 0 if the first probes succeed.
     async fn await_nodes(&self, service: &StackService) -> Result<Duration, StartFailure> {
-        self.publish(service, None);
+        self.publish(service, Stage::Started);
         let began = Instant::now();
         let mut took = Duration::ZERO;
         let nodes = self.cluster.due_among(service.nodes());

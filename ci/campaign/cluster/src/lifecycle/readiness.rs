@@ -92,16 +92,7 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
     // The outer result says if all nodes got ready, and the inner one if they then served.
     let why = match started {
         Ok(Ok(())) => {
-            // A node's first command may create or join the cluster. That is done, so from here on
-            // a node starts with its command for restarts.
-            for plan in cluster
-                .run
-                .plans
-                .iter()
-                .filter(|it| !cluster.is_unstarted(it.node))
-            {
-                cluster.use_restart_command(plan).map_err(usage)?;
-            }
+            switch_to_restart_commands(cluster)?;
             cluster.end_first_start();
             return Ok(FirstService::Serves);
         }
@@ -121,9 +112,25 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
         }
     };
 
+    explain_silence(cluster, why)
+}
+
+/// Makes each node that has started use its command for restarts from here on. Its first command
+/// may have created or joined the cluster, which must happen only once.
+fn switch_to_restart_commands(cluster: &LiveCluster) -> anyhow::Result<()> {
+    let plans = cluster.run.plans.iter();
+    for plan in plans.filter(|it| !cluster.is_unstarted(it.node)) {
+        cluster.use_restart_command(plan).map_err(usage)?;
+    }
+    Ok(())
+}
+
+/// Decides whether the user or the system is to blame for a cluster that did not serve in time.
+fn explain_silence(cluster: &LiveCluster, why: String) -> anyhow::Result<FirstService> {
+    let system = &cluster.run.system;
     // The system is not to blame if the user's driver keeps failing.
-    if let Some(why) = system.gives_up() {
-        refuse!("{}: {why}", system.name());
+    if let Some(driver_failure) = system.gives_up() {
+        refuse!("{}: {driver_failure}", system.name());
     }
     // Nor is it to blame if the user's scenario keeps some nodes down until a later step.
     let has_nodes_down = !cluster.lifecycle.late_nodes.is_empty();
@@ -282,7 +289,8 @@ pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(),
     Ok(())
 }
 
-/// Returns the `unready` nodes that more time would not help.
+/// Returns the `unready` nodes that more time would not help: for some seconds, they neither
+/// compute nor log.
 pub async fn find_hung_nodes(cluster: &LiveCluster, unready: Vec<Node>) -> Vec<Node> {
     if unready.is_empty() {
         return unready;

@@ -8,6 +8,15 @@
 //!    `RestartPolicy` allows only a few restarts in a series, unless the policy `is_endless`.
 //! 3. The node was refused `io_uring`. The harness cannot intercept such writes, so a disk that is
 //!    prepared for faults refuses them. The node gets one more try, with `io_uring` allowed.
+//!
+//! `supervise` spawns the task that receives all exits. For each, `handle_exit` either waits for
+//! the delay and restarts the node, or passes the exit on as final. The rest of the harness steers
+//! this through `Restarts`:
+//!
+//! - `begin` allows restarts, whenever all nodes are about to start.
+//! - `end_first_start` ends the *first start*, which lasts until the cluster first serves. Until
+//!   then, nodes may fail because their peers are not up yet, so the policies are more lenient.
+//! - `suspend` forbids restarts, before the harness itself stops all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -33,7 +42,9 @@ const LATE_EXIT: Duration = Duration::from_secs(15);
 /// The restart policies of a cluster's nodes, and the history of their exits.
 #[derive(Default)]
 pub struct Restarts {
+    /// The policy of each node whose manifest has `restarts`.
     policies: BTreeMap<Node, RestartPolicy>,
+    /// `LATE_EXIT`, or the system's recovery limit if that is longer.
     late_exit: Duration,
     state: Mutex<RestartState>,
     /// Decides which exits may lead to a restart. A restart holds this lock, so no restart is under
@@ -62,10 +73,10 @@ impl RestartPermit {
 
 #[derive(Default)]
 struct RestartState {
-    /// The exits after which a node was restarted.
-    events: Vec<ExitEvent>,
+    /// The exits after which a node was restarted. A series is counted among these.
+    restarted_exits: Vec<ExitEvent>,
     /// The exits during the first start, which move here when that start is over.
-    early_events: Vec<ExitEvent>,
+    first_start_exits: Vec<ExitEvent>,
     /// The nodes that the harness does not restart any more.
     given_up: BTreeSet<Node>,
     /// The time of each node's last exit under a fault that may have taken its peers away.
@@ -75,7 +86,7 @@ struct RestartState {
     /// at once if they are shutting down.
     may_exit_late: BTreeMap<Node, Instant>,
     /// True once the first start is over.
-    has_served: bool,
+    is_first_start_over: bool,
     /// The nodes that were refused `io_uring` in the first start, and served without it.
     served_without_async_io: BTreeSet<Node>,
     /// The nodes that were later allowed `io_uring`, each with the length of its log at that time.
@@ -89,7 +100,7 @@ pub fn supervise(
     cluster: &Arc<LiveCluster>,
     mut exits: UnboundedReceiver<ExitEvent>,
 ) -> UnboundedReceiver<ExitEvent> {
-    let (final_ends, receiver) = unbounded_channel();
+    let (final_exits, receiver) = unbounded_channel();
     let idle_request = Arc::clone(&cluster.restarts().idle_request);
     let idle_reply = Arc::clone(&cluster.restarts().idle_reply);
     let cluster = Arc::downgrade(cluster);
@@ -99,38 +110,42 @@ pub fn supervise(
             // `biased` handles all queued exits before it replies to `catch_up`.
             tokio::select! {
                 biased;
-                Some(event) = exits.recv() => handle_exit(event, &cluster, &final_ends),
+                Some(event) = exits.recv() => handle_exit(event, &cluster, &final_exits),
                 () = idle_request.notified() => idle_reply.notify_waiters(),
-                () = final_ends.closed() => return,
+                () = final_exits.closed() => return,
             }
         }
     });
     receiver
 }
 
-/// Schedules a restart after an exit, or sends the exit to `final_ends` if the node stays down.
+/// Schedules a restart after an exit, or sends the exit to `final_exits` if the node stays down.
 fn handle_exit(
     event: ExitEvent,
     cluster: &Weak<LiveCluster>,
-    final_ends: &UnboundedSender<ExitEvent>,
+    final_exits: &UnboundedSender<ExitEvent>,
 ) {
     // Ignore exits once the cluster has been dropped, because its nodes end with it.
     let Some(live) = cluster.upgrade() else {
         return;
     };
     let Some(delay) = find_delay(&live, &event) else {
-        return live.restarts().give_up(event, final_ends);
+        return live.restarts().give_up(event, final_exits);
     };
-    live.restarts().state.lock().events.push(event.clone());
+    live.restarts()
+        .state
+        .lock()
+        .restarted_exits
+        .push(event.clone());
 
     // Wait in a separate task, so that one node's delay does not hold up the others.
-    let (cluster, final_ends) = (cluster.clone(), final_ends.clone());
+    let (cluster, final_exits) = (cluster.clone(), final_exits.clone());
     tokio::spawn(async move {
         sleep(delay).await;
         if let Some(live) = cluster.upgrade()
             && !restart(&live, &event).await
         {
-            live.restarts().give_up(event, &final_ends);
+            live.restarts().give_up(event, &final_exits);
         }
     });
 }
@@ -138,20 +153,16 @@ fn handle_exit(
 /// Returns the delay before a node is restarted after this exit, or `None` if it stays down.
 fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
     let restarts = cluster.restarts();
-    if cluster
-        .run
-        .exposure()
-        .may_lack_peers(&node_name(event.node))
-    {
-        restarts
-            .state
-            .lock()
-            .exits_without_peers
-            .insert(event.node, event.at);
+    let name = node_name(event.node);
+    let may_lack_peers = cluster.run.exposure().may_lack_peers(&name);
+    if may_lack_peers {
+        let mut state = restarts.state.lock();
+        state.exits_without_peers.insert(event.node, event.at);
     }
-    let delay = restarts.delay_for(event);
+
+    let delay = restarts.granted_delay(event);
     // Do not retry a container whose program could not even be launched in the first start.
-    if !restarts.state.lock().has_served && has_failed_to_launch(cluster, event) {
+    if !restarts.state.lock().is_first_start_over && has_failed_to_launch(cluster, event) {
         return None;
     }
     // Before giving up, try once with `io_uring` allowed.
@@ -161,7 +172,8 @@ fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
     delay
 }
 
-/// Allows a failing node the `io_uring` that its disk has refused. Returns whether that may help.
+/// Allows a failing node the `io_uring` that its disk has refused. Returns false, and changes
+/// nothing, if there was no refusal, or if the node has already served in spite of it.
 pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
     let mut state = cluster.restarts().state.lock();
     let disk = cluster.host.disk(node);
@@ -177,8 +189,8 @@ pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
     true
 }
 
-/// Starts a dead node. The start continues if the caller is cancelled, so that no process goes
-/// untracked.
+/// Starts a dead node. Like any restart, this holds the lock of `permit`, so that `suspend` waits
+/// for it. The start continues if the caller is cancelled, so that no process goes untracked.
 pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Result<()> {
     let guard = Arc::clone(&cluster.restarts().permit).lock_owned().await;
     let host = Arc::clone(&cluster.host);
@@ -230,7 +242,7 @@ impl Restarts {
     pub(super) async fn begin(&self) {
         self.permit.lock().await.since = Some(Instant::now());
         let mut state = self.state.lock();
-        state.events.clear();
+        state.restarted_exits.clear();
         state.given_up.clear();
     }
 
@@ -239,6 +251,7 @@ impl Restarts {
         self.permit.lock().await.since = None;
     }
 
+    /// Records the beginning or the end of a node's power loss, during which it is not restarted.
     pub(crate) async fn set_power(&self, node: Node, is_on: bool) {
         let without_power = &mut self.permit.lock().await.without_power;
         if is_on {
@@ -260,9 +273,9 @@ impl Restarts {
     /// so those exits do not count towards a series.
     pub(super) fn end_first_start(&self, without_async_io: BTreeSet<Node>) {
         let mut state = self.state.lock();
-        state.has_served = true;
+        state.is_first_start_over = true;
         state.served_without_async_io = without_async_io;
-        state.early_events = std::mem::take(&mut state.events);
+        state.first_start_exits = std::mem::take(&mut state.restarted_exits);
     }
 
     /// Notes that the next exit of a node may still be the effect of a fault that has just been
@@ -271,7 +284,8 @@ impl Restarts {
         self.state.lock().may_exit_late.insert(node, Instant::now());
     }
 
-    /// Returns whether a node that exits by itself may be restarted.
+    /// Returns whether a node that exits by itself may be restarted. `wants_async_io` is true if
+    /// the node has asked its disk for `io_uring`.
     pub(crate) fn keeps_alive(&self, node: Node, wants_async_io: bool) -> bool {
         let state = self.state.lock();
         let may_get_async_io = wants_async_io && !state.served_without_async_io.contains(&node);
@@ -282,15 +296,15 @@ impl Restarts {
         self.state.lock().async_io_grants.clone()
     }
 
-    fn give_up(&self, event: ExitEvent, final_ends: &UnboundedSender<ExitEvent>) {
+    fn give_up(&self, event: ExitEvent, final_exits: &UnboundedSender<ExitEvent>) {
         self.state.lock().given_up.insert(event.node);
         // If the receiver is gone, the run is over.
-        let _ = final_ends.send(event);
+        let _ = final_exits.send(event);
     }
 
-    /// Returns the delay that the node's policy gives for this exit, or `None` if the node stays
-    /// down.
-    fn delay_for(&self, event: &ExitEvent) -> Option<Duration> {
+    /// Returns the delay before a restart for the first two reasons in the header, or `None` if
+    /// neither applies. A heal excuses only one exit, so this removes its entry.
+    fn granted_delay(&self, event: &ExitEvent) -> Option<Duration> {
         let mut state = self.state.lock();
         let healed = state.may_exit_late.remove(&event.node);
         // An exit soon after a heal is put down to the fault, so restart at once, whatever the
@@ -305,15 +319,14 @@ impl Restarts {
             .filter(|it| it.covers(event.exit))?;
         // At the first start, a node may keep failing until its peers are up. The time limit of
         // the start bounds that wait.
-        policy.is_endless |= !state.has_served && self.policies.len() > 1;
-        // A node may also keep failing while a fault takes its peers away. Those exits must not
-        // count against a later series.
-        policy.is_endless |= state
-            .exits_without_peers
-            .get(&event.node)
-            .is_some_and(|at| event.at < *at + SERIES_TIME);
+        let may_have_peers = self.policies.len() > 1;
+        policy.is_endless |= !state.is_first_start_over && may_have_peers;
+        // A node may also keep failing while a fault takes its peers away. Those exits stay in its
+        // series for `SERIES_TIME`, even after the heal. So lift the limit for that long.
+        let last_without_peers = state.exits_without_peers.get(&event.node);
+        policy.is_endless |= last_without_peers.is_some_and(|at| event.at < *at + SERIES_TIME);
 
-        let series = state.events.iter().filter(|it| {
+        let series = state.restarted_exits.iter().filter(|it| {
             it.node == event.node && event.at.saturating_duration_since(it.at) < SERIES_TIME
         });
         policy.delay_after(series.count())
@@ -322,7 +335,7 @@ impl Restarts {
     /// Returns the exits with an error after which a node was restarted.
     pub(super) fn failures_of(&self, node: Node) -> Vec<ExitEvent> {
         let state = self.state.lock();
-        let own = state.events.iter().filter(|it| it.node == node);
+        let own = state.restarted_exits.iter().filter(|it| it.node == node);
         own.filter(|it| it.exit != Exit::Code(0)).cloned().collect()
     }
 
@@ -337,9 +350,10 @@ impl Restarts {
         last.filter(|event| event.at.elapsed() < RECENT).collect()
     }
 
+    /// Returns all exits after which a node was restarted, including those of the first start.
     pub fn events(&self) -> Vec<ExitEvent> {
         let state = self.state.lock();
-        [&state.early_events[..], &state.events].concat()
+        [&state.first_start_exits[..], &state.restarted_exits].concat()
     }
 }
 
@@ -350,7 +364,7 @@ mod tests {
 
     use super::*;
 
-    fn end_at(node: Node, at: Instant) -> ExitEvent {
+    fn exit_at(node: Node, at: Instant) -> ExitEvent {
         ExitEvent {
             node,
             pid: 1,
@@ -366,7 +380,7 @@ mod tests {
     async fn a_node_without_power_is_not_restarted() {
         let restarts = Restarts::default();
         restarts.begin().await;
-        let ends = [1, 2].map(|node| end_at(node, Instant::now()));
+        let ends = [1, 2].map(|node| exit_at(node, Instant::now()));
 
         for (is_on, expected) in [(false, [false, true]), (true, [true, true])] {
             restarts.set_power(1, is_on).await;
@@ -378,9 +392,9 @@ mod tests {
     #[test]
     fn a_node_that_fails_again_and_again_stays_down_unless_it_may_wait_for_others() {
         let begin = Instant::now();
-        let end = |node, after| end_at(node, begin + Duration::from_secs(after));
+        let end = |node, after| exit_at(node, begin + Duration::from_secs(after));
 
-        for (is_endless, has_served, stays_down) in [
+        for (is_endless, is_first_start_over, stays_down) in [
             (false, true, true),
             (true, true, false),
             (false, false, false),
@@ -393,14 +407,14 @@ mod tests {
                 policies: [(2, policy), (3, policy)].into(),
                 ..Restarts::default()
             };
-            restarts.state.lock().has_served = has_served;
+            restarts.state.lock().is_first_start_over = is_first_start_over;
             for after in 0..5 {
-                assert!(restarts.delay_for(&end(2, after)).is_some());
-                restarts.state.lock().events.push(end(2, after));
+                assert!(restarts.granted_delay(&end(2, after)).is_some());
+                restarts.state.lock().restarted_exits.push(end(2, after));
             }
 
             let ends = [end(2, 5), end(2, 15), end(3, 5), end(1, 5)];
-            let are_final = ends.map(|end| restarts.delay_for(&end).is_none());
+            let are_final = ends.map(|end| restarts.granted_delay(&end).is_none());
             assert_eq!(are_final, [stays_down, false, false, true]);
 
             restarts
@@ -408,7 +422,7 @@ mod tests {
                 .lock()
                 .exits_without_peers
                 .insert(2, end(2, 4).at);
-            assert!(restarts.delay_for(&end(2, 5)).is_some());
+            assert!(restarts.granted_delay(&end(2, 5)).is_some());
         }
     }
 }

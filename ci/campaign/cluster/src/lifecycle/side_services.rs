@@ -1,17 +1,22 @@
 //! Lets a run start from a Compose file in which not every container is a server that gets ready.
 //!
-//! A *side service* is a container that no other service waits for. Docker starts the other
-//! containers even if a side service fails, so many Compose files have one that never gets ready.
-//! The start goes on without such a container. This file recognises it, and describes it for the
-//! report.
+//! A run usually waits until every node is ready, and then begins its faults. Two kinds of
+//! container need other treatment:
 //!
-//! A *job* is a container that does one task and exits, such as a migration. It may still be
-//! running when all other services serve. A fault must not interrupt it, because it is part of the
-//! system's setup, so `await_jobs` runs before the first fault. A *worker* runs until it is
-//! stopped. Neither listens on a port, so they are hard to tell apart.
+//! - A *side service* is a container that no other service waits for. Docker starts the other
+//!   containers even if a side service fails, so many Compose files have one that never gets ready.
+//!   After a while, the module `start_watch` goes on without it. This file recognises such a
+//!   container, and describes it for the report.
+//! - A *job* does one task and exits, such as a migration. It may still be running when all other
+//!   services serve. It is part of the system's setup, so `await_jobs` waits for it before the
+//!   first fault.
 //!
-//! Each container runs under a *launcher*, a process of the harness. The launcher records what it
-//! sees as `Note`s: small files next to the node's data.
+//! A Compose file does not say which containers are jobs. A *worker*, which runs until it is
+//! stopped, looks the same, because neither listens on a port. So `await_jobs` waits for each
+//! container that may be a job, until it exits, opens a port, or has been idle for too long.
+//!
+//! Each container runs under a *launcher*, a process of the harness. A `Note` is a small file next
+//! to the node's data, which records a fact about the container, such as that it has finished.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,13 +36,14 @@ use crate::live::LiveCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The idle time after which a container with a connection no longer counts as a job. No client has
-/// begun yet, so a worker has nothing to do, while a connected job is seldom idle for this long.
-const JOB_WAIT: Duration = Duration::from_secs(10);
+/// The idle time after which a container with an open network connection is taken for a worker. No
+/// client has begun yet, so a worker has nothing to do. A job that has connected to its database is
+/// seldom idle for this long.
+const CONNECTED_IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// The idle time after which a container without a connection no longer counts as a job. It may be
-/// in a script's `sleep`, and the longest usual one is 30 s.
-const SLEEPING_JOB_WAIT: Duration = Duration::from_secs(35);
+/// The same for a container without a connection. That may be a job whose script first sleeps, and
+/// the longest usual `sleep` is 30 s.
+const UNCONNECTED_IDLE_MAX: Duration = Duration::from_secs(35);
 
 /// The longest wait for a first health check: Docker's default interval. A longer interval is meant
 /// for monitoring, and not for the start.
@@ -47,8 +53,8 @@ const FIRST_CHANCE_MAX: Duration = Duration::from_secs(30);
 const ENDLESS_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f /dev/null"];
 
 impl Lifecycle {
-    /// Returns the container of a node, unless another service waits for it to be ready or to
-    /// finish.
+    /// Returns the container of a node if it is a side service: no other service waits for it to be
+    /// ready or to finish.
     pub(super) fn side_service(&self, node: Node) -> Option<&ContainerService> {
         let container = self.container(node)?;
         if self
@@ -62,7 +68,9 @@ impl Lifecycle {
         Some(container)
     }
 
-    /// Returns whether `service` needs more of the service `needed` than that it has started.
+    /// Returns whether `service` waits for the service `needed` to be ready or to finish. A
+    /// `depends_on` with the condition `service_started` does not count, because it is met even if
+    /// `needed` then fails.
     fn waits_for(&self, service: &StackService, needed: &String) -> bool {
         let container = self.info.container_of(service.own_name());
         let condition = container.and_then(|it| it.depends_on.get(needed));
@@ -81,8 +89,9 @@ impl Lifecycle {
     }
 }
 
-/// Returns the earliest time at which a container can count as having failed to get ready. `None`
-/// if it is ready without a health check or an open port.
+/// Returns the time after its start at which a container first has a chance to be ready. A health
+/// check cannot pass before Docker has run it, so only the wait after this time counts against a
+/// side service. `None` if the container gets ready merely by staying up.
 pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
     match &container.readiness {
         Readiness::Health { times, .. } => {
@@ -95,7 +104,6 @@ pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
             )
         }
         Readiness::Listens => Some(Duration::ZERO),
-        // For both of these, staying up for a while is enough.
         Readiness::MayListen(_) | Readiness::StaysUp => None,
     }
 }
@@ -115,6 +123,8 @@ pub async fn await_jobs(cluster: &LiveCluster) {
         "waiting for what may be a job: {names}; `restart: always` marks a worker"
     ));
 
+    // `watch` samples the nodes' activity, which shows whether they are idle. The wait ends at the
+    // latest with the system's time limit for a start.
     let watch = StartWatch::new(cluster);
     tokio::select! {
         () = await_ends(cluster, &watch, nodes) => {}
@@ -126,8 +136,8 @@ pub async fn await_jobs(cluster: &LiveCluster) {
 /// Waits until each of these nodes has exited, listens on a port, or has been idle for too long to
 /// be a job.
 async fn await_ends(cluster: &LiveCluster, watch: &StartWatch<'_>, mut nodes: Vec<Node>) {
-    // Any change in the output counts as work here, even in a number, because a job may only print
-    // a count of rows.
+    // For each node, its last lines of output, and the time at which they last changed. Any change
+    // counts as work, even in a number, because a job may only print a count of rows.
     let mut outputs = BTreeMap::from_iter(
         nodes
             .iter()
@@ -144,9 +154,9 @@ async fn await_ends(cluster: &LiveCluster, watch: &StartWatch<'_>, mut nodes: Ve
 
             let is_connected = launcher_of(cluster, *node).is_some_and(sockets::is_connected);
             let idle_max = if is_connected {
-                JOB_WAIT
+                CONNECTED_IDLE_MAX
             } else {
-                SLEEPING_JOB_WAIT
+                UNCONNECTED_IDLE_MAX
             };
             let is_working =
                 logged_at.elapsed() < idle_max || watch.has_progressed_within(*node, idle_max);
@@ -169,9 +179,10 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     if Note::Finished.exists(data) || Note::Listened.exists(data) {
         return false;
     }
-    // A container that is down has not finished if it will be restarted.
     match launcher_of(cluster, node) {
         Some(launcher) => sockets::listening_ports(launcher).is_empty(),
+        // The container has exited without finishing its task. It may still finish, if it is going
+        // to be restarted.
         None => cluster.is_kept_alive(node),
     }
 }
@@ -206,19 +217,20 @@ pub fn describe_unready(cluster: &LiveCluster) -> Vec<String> {
         .collect()
 }
 
-/// Returns the notes on side services for the report.
+/// Returns sentences for the report: on the containers that were never ready, and on the jobs that
+/// a `restart` policy runs again and again.
 pub fn describe_all(cluster: &LiveCluster) -> Vec<String> {
-    let mut notes = describe_unready(cluster);
+    let mut sentences = describe_unready(cluster);
     for plan in cluster
         .run
         .plans
         .iter()
         .filter(|it| Note::Repeats.exists(&it.data))
     {
-        notes.push(format!(
+        sentences.push(format!(
             "{} exited with 0 soon after a start, so it counts as a job that `restart` repeats",
             node_name(plan.node)
         ));
     }
-    notes
+    sentences
 }

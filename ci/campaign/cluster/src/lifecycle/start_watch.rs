@@ -80,7 +80,7 @@ pub struct StartWatch<'a> {
     nodes: Mutex<BTreeMap<Node, NodeActivity>>,
     /// The number of one-off tasks that are running: `prepare` and `setup` commands, and services
     /// that run once.
-    busy: AtomicUsize,
+    running_tasks: AtomicUsize,
     /// The last time at which there was a reason to keep waiting: a one-off task ended, a node was
     /// allowed `io_uring`, or a service was still starting without an obstacle.
     last_reason_to_wait: Mutex<Instant>,
@@ -122,7 +122,7 @@ impl<'a> StartWatch<'a> {
         StartWatch {
             cluster,
             nodes: Mutex::default(),
-            busy: AtomicUsize::new(0),
+            running_tasks: AtomicUsize::new(0),
             last_reason_to_wait: Mutex::new(Instant::now()),
             announced: Mutex::default(),
         }
@@ -176,9 +176,9 @@ impl<'a> StartWatch<'a> {
 
     /// Runs work that any node may be waiting for. The start does not count as stalled meanwhile.
     pub async fn while_busy<T>(&self, work: impl Future<Output = T>) -> T {
-        self.busy.fetch_add(1, Ordering::Relaxed);
+        self.running_tasks.fetch_add(1, Ordering::Relaxed);
         let result = work.await;
-        self.busy.fetch_sub(1, Ordering::Relaxed);
+        self.running_tasks.fetch_sub(1, Ordering::Relaxed);
         *self.last_reason_to_wait.lock() = Instant::now();
         result
     }
@@ -210,24 +210,28 @@ impl<'a> StartWatch<'a> {
             unready.iter().for_each(|(node, _)| self.sample(*node));
         }
 
+        // Step 1.
         for (node, why) in unready {
             self.excuse_side_service(*node, why, waited);
         }
 
-        // Blame a node with a known obstacle first, because the others may only be waiting for it.
+        // Step 2. Blame a node with a known obstacle first, because the others may only be waiting
+        // for it.
         let has_obstacle = |(node, _): &&(Node, String)| self.find_obstacle(*node).is_some();
         let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
         let (name, obstacle) = (node_name(node), self.find_obstacle(node));
 
-        // The harness cannot intercept writes through `io_uring`, so a disk that is prepared for
-        // faults refuses it. Some programs cannot do without it, so allow it to a node in a crash
-        // loop. Do so halfway to the limit at the latest, to leave time for another start.
+        // Step 3. The harness cannot intercept writes through `io_uring`, so a disk that is
+        // prepared for faults refuses it. Some programs cannot do without it, so allow it to a node
+        // in a crash loop. Do so halfway to the limit at the latest, to leave time for another
+        // start.
         let is_stuck = waited >= limit / 2 || self.is_at_standstill(node);
         if is_stuck && self.find_crash_loop(node).is_some() && grant_async_io(cluster, node) {
             *self.last_reason_to_wait.lock() = Instant::now();
             return Ok(());
         }
 
+        // Step 4.
         if let Some(obstacle) = &obstacle
             && (waited >= limit || self.is_at_standstill(node))
         {
@@ -240,6 +244,7 @@ impl<'a> StartWatch<'a> {
             *self.last_reason_to_wait.lock() = Instant::now();
         }
 
+        // Step 5.
         let why = format!("{why}{}", self.describe_surroundings(node));
         if waited >= limit {
             cluster.host.fetch_log(node).await;
@@ -249,7 +254,7 @@ impl<'a> StartWatch<'a> {
             return Err(StartFailure::Late(cluster.with_lines(node, &why, &lines)));
         }
 
-        // Print the notice only once for each service.
+        // Step 6. Print the notice only once for each service.
         if self.announced.lock().insert(service.name.clone()) {
             let why = obstacle.unwrap_or_else(|| {
                 cluster.with_log_tail(node, &format!("{name} is not ready: {why}"))
@@ -292,12 +297,12 @@ impl<'a> StartWatch<'a> {
         } else {
             IDLE_MAX_WITHOUT_CLIENTS
         };
-        let is_busy = self
+        let has_progressed = self
             .nodes
             .lock()
             .get(&node)
             .is_some_and(|it| it.has_progressed_within(patience));
-        let factor = if is_busy { BUSY_FACTOR } else { 1 };
+        let factor = if has_progressed { BUSY_FACTOR } else { 1 };
         if waited < first_chance + factor * patience {
             return;
         }
@@ -309,6 +314,7 @@ impl<'a> StartWatch<'a> {
             .run
             .progress
             .print_line(&format!("note: {note}"));
+        // The note records that the container is excused.
         Note::NeverReady.write(data, &note);
     }
 
@@ -348,7 +354,7 @@ impl<'a> StartWatch<'a> {
             .filter(|(_, it)| it.has_progressed_within(STANDSTILL_MAX));
         // A standstill: no one-off task is running, there has been no other reason to wait for a
         // while, and the only nodes with progress are in crash loops.
-        self.busy.load(Ordering::Relaxed) == 0
+        self.running_tasks.load(Ordering::Relaxed) == 0
             && self.last_reason_to_wait.lock().elapsed() >= STANDSTILL_MAX
             && active.all(|(node, _)| self.find_crash_loop(*node).is_some())
     }

@@ -2,6 +2,9 @@
 //! these keys of a manifest lists patterns. A node has two kinds of log: its output, which the
 //! harness captures, and the files that the manifest lists under `logs`.
 //!
+//! The run calls `NodeLogs::read` at intervals. Each new line goes to `match_patterns`, for the
+//! first two keys, and to `take_claims`, for `log-means`.
+//!
 //! A kill can leave a *torn* line, which may say "term 1" for "term 12". No claim about a term,
 //! vote or decision is taken from such a line. It is recognised in one of these ways:
 //!
@@ -48,7 +51,8 @@ enum Lines {
 /// a *finding* for the report. A line that matches `log-means` becomes a *claim*: a term, vote or
 /// decision that is checked against the protocol's invariants.
 pub struct NodeLogs {
-    /// The patterns that no log line has matched yet.
+    /// The patterns that no log line has matched yet. One match decides a pattern, so it is then
+    /// removed.
     patterns: Vec<(AssertionKind, Pattern)>,
     /// Turns lines into claims.
     protocol: Arc<ProtocolWatch>,
@@ -61,9 +65,9 @@ pub struct NodeLogs {
     /// The files that several nodes write.
     shared: SharedLogs,
     /// The number of entries in the manifest's `logs`.
-    entries: usize,
-    /// True if the cluster served before the last read. Until then, a node may clear the log that
-    /// its `prepare` has written.
+    log_entry_count: usize,
+    /// True if the cluster served before the last read. Only from then on does a gap in a log
+    /// count. Before that, a node may clear the log that its `prepare` commands have written.
     was_serving: bool,
 }
 
@@ -89,7 +93,7 @@ impl NodeLogs {
         }
         Some(NodeLogs {
             patterns,
-            entries: program.logs.len(),
+            log_entry_count: program.logs.len(),
             shared,
             ..NodeLogs::for_claims(system, plans, protocol)
         })
@@ -113,25 +117,24 @@ impl NodeLogs {
             torn_files: BTreeSet::new(),
             torn_lines: BTreeSet::new(),
             shared: SharedLogs::default(),
-            entries: 0,
+            log_entry_count: 0,
             was_serving: false,
         }
     }
 
-    /// Registers every pattern with the findings, before any line has matched.
+    /// Registers every pattern with the findings, so that the report also lists those that no line
+    /// ever matches.
     pub fn declare(&self, findings: &mut Findings) {
+        let (no_source, no_file) = ("", Path::new(""));
         for (kind, pattern) in &self.patterns {
-            findings.add(
-                event(*kind, pattern, None),
-                "",
-                Path::new(""),
-                Instant::now(),
-            );
+            let declaration = event(*kind, pattern, None);
+            findings.add(declaration, no_source, no_file, Instant::now());
         }
     }
 
     /// Reads the lines that are new since the last call. `is_serving` is true once the cluster has
-    /// started. `is_last` is true at the end of the run, which also reads what the polls leave out.
+    /// started. `is_last` is true at the end of the run. That last call also reads compressed logs
+    /// and unfinished lines, and notes a log that never existed.
     pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
         self.read_new_lines(findings, is_serving, Lines::Complete);
         if !is_last {
@@ -147,17 +150,18 @@ impl NodeLogs {
 
     fn read_new_lines(&mut self, findings: &Mutex<Findings>, is_serving: bool, lines: Lines) {
         let may_be_unfinished = lines == Lines::Unfinished;
+        // Move the logs out for the loop, whose closure borrows all of `self`.
         let mut logs = std::mem::take(&mut self.logs);
         for (node, follower) in &mut logs {
             // A gap is a place where lines may have been missed, as when a log was truncated.
             let gaps = follower.read(may_be_unfinished, &mut |line, file, at| {
                 self.match_patterns(*node, line, file, at, findings);
 
-                // Take no claims from a torn line.
-                let is_torn = self.torn_files.remove(file);
+                // Take no claims from a torn line. The three branches are the header's three cases.
+                let began_before_crash = self.torn_files.remove(file);
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
-                } else if is_torn {
+                } else if began_before_crash {
                     self.torn_lines.insert(line.to_owned());
                 } else if !may_be_unfinished {
                     self.take_claims(*node, line, file, at, findings);
@@ -180,11 +184,12 @@ impl NodeLogs {
     fn read_compressed_files(&mut self, findings: &Mutex<Findings>) {
         let logs = std::mem::take(&mut self.logs);
         for (node, follower) in &logs {
-            // `false` skips a last line without a line break, which may be cut off.
-            follower.read_compressed_files(false, &mut |line, file, at| {
-                // These lines come out of order. A vote may be one that its node has since lost
-                // with its disk, and a second vote would then be no violation. The flag says so to
-                // the checks, and stays set.
+            // Skip a last line without a line break, which may be torn.
+            let may_be_unfinished = false;
+            follower.read_compressed_files(may_be_unfinished, &mut |line, file, at| {
+                // These lines are older than some that were already read. Say a node votes, loses
+                // its disk, and votes again. That is no violation, but it looks like one if the
+                // first vote is read last. The flag warns the checks of this, and stays set.
                 findings.lock().claims.are_lines_old = true;
                 if !self.torn_lines.contains(line) {
                     self.take_claims(*node, line, file, at, findings);
@@ -246,7 +251,7 @@ impl NodeLogs {
     /// Returns an entry of the manifest's `logs` that is missing at every node, as its path at the
     /// first node.
     fn missing_log(&self) -> Option<&Path> {
-        (0..self.entries).find_map(|index| {
+        (0..self.log_entry_count).find_map(|index| {
             let missing_by_node = self.logs.iter().map(|(_, log)| log.missing_entry(index));
             // One node that has the file makes this `None`.
             let missing_everywhere: Option<Vec<&Path>> = missing_by_node.collect();

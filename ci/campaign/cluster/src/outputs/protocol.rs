@@ -1,6 +1,15 @@
 //! Turns the log lines and probes of one service into claims, and tracks the terms of its leaders.
 //! A *claim* is a term, vote or decision that a node reports, which is checked against the
-//! protocol's invariants.
+//! protocol's invariants. For example, two nodes must not both claim to lead in term 4.
+//!
+//! A manifest has patterns that say what its log lines mean (`LogMeanings`), and may have a probe
+//! that asks a node whether it leads. `on_status` combines the two into a node's role and term:
+//!
+//! | the probe | role | term |
+//! |---|---|---|
+//! | captures a term | from the probe | from the probe, which is a claim too |
+//! | captures none | from the probe | from the node's last logged election |
+//! | only checks that the process runs (`NodeProbe::Running`) | the node with the highest logged election leads | from that election |
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -14,6 +23,7 @@ use tribunal_nemesis::Node;
 use tribunal_record::claims::{Claims, Statement};
 use tribunal_record::findings::Findings;
 
+/// The patterns and the probe of one service, with the elections that its nodes have logged.
 #[derive(Default)]
 pub struct ProtocolWatch {
     pub service: Option<String>,
@@ -67,6 +77,12 @@ impl ProtocolWatch {
         }
     }
 
+    /// Returns whether the probe only checks that the process runs, and so says nothing about a
+    /// node's role.
+    fn is_role_only_in_logs(&self) -> bool {
+        self.probe == Some(NodeProbe::Running)
+    }
+
     fn term_pattern(&self) -> Option<&Pattern> {
         self.probe.as_ref()?.term_pattern()
     }
@@ -91,6 +107,7 @@ impl ProtocolWatch {
         self.elections.lock().remove(&node);
     }
 
+    /// Records the claims in a line of a node's log, and its election if the line reports one.
     pub fn on_line(&self, node: Node, line: &str, at: Instant, findings: &Mutex<Findings>) {
         // Strip the time and the level, which would only make the patterns slower.
         let mut line = line;
@@ -105,6 +122,7 @@ impl ProtocolWatch {
             };
             // The leader of one shard is not the leader of the service.
             if *kind == ClaimKind::Leads && !groups.contains_key(LogMeanings::SHARD) {
+                // For this kind of claim, `subject` names the group with the term.
                 let term = groups.get(kind.subject()).and_then(|it| parse_term(it));
                 self.add_election(node, term.unwrap_or(0), at);
             }
@@ -123,10 +141,9 @@ impl ProtocolWatch {
 
     fn add_election(&self, node: Node, term: u64, at: Instant) {
         let mut elections = self.elections.lock();
-        // This probe only checks that the process runs, and so says nothing about its role.
-        if self.probe == Some(NodeProbe::Running) {
-            // Without a real probe, only the election of a successor shows that a node no longer
-            // leads. Keep only the highest term.
+        if self.is_role_only_in_logs() {
+            // Only the election of a successor shows that a node no longer leads. So keep only the
+            // highest term.
             if elections.values().any(|other| other.term > term) {
                 return;
             }
@@ -172,9 +189,11 @@ impl ProtocolWatch {
             // The node has stepped down, so forget its term. When it leads again, the probe may
             // come before the line with the new term.
             Some(election) if election.is_confirmed => drop(elections.remove(&node)),
+            // The election is logged, but no probe has seen the node lead yet. Keep it for the
+            // next.
             Some(_) => {}
-            // Without a real probe, a node leads only if it has logged an election.
-            None => status.leads &= self.probe != Some(NodeProbe::Running),
+            // A probe that passes for every running node does not make this one a leader.
+            None => status.leads &= !self.is_role_only_in_logs(),
         }
     }
 }

@@ -1,9 +1,20 @@
-//! Collects and reads the files in an output folder of Antithesis's SDKs.
+//! Reads the assertions that a program under test reports through an SDK of Antithesis, and adds
+//! them to the run's `Findings`.
 //!
-//! Several SDKs truncate their file when they open it, and then write at their own position. So
-//! each process gets a file of its own. A Linux file lease blocks its `open`, and the `LeaseKeeper`
-//! wakes the harness. The harness gives the file another name, and prepares a new one for the next
-//! process. Without leases, a file is moved away as soon as it is seen.
+//! An SDK writes JSON lines to `sdk.jsonl` (`FILE`) in the program's output folder. All processes
+//! of the program use that one name. Several SDKs truncate the file when they open it, and then
+//! write at their own position, so a second process would destroy the lines of the first. Each
+//! process therefore gets a file of its own:
+//!
+//! 1. The harness puts an empty file under the shared name, and holds a Linux file lease on it.
+//! 2. A process opens the file. The lease blocks that call, and the `LeaseKeeper` wakes the
+//!    harness.
+//! 3. The harness links the file as `sdk-1.jsonl`, and puts a new leased file under the shared
+//!    name.
+//! 4. The harness drops the old lease. The blocked call has already resolved the name, so the
+//!    process gets the file that is now `sdk-1.jsonl`.
+//!
+//! On a file system without leases, the harness renames the file as soon as it sees it.
 //!
 //! A named pipe would be simpler, but the SDK for Go gives up if it cannot truncate.
 
@@ -18,11 +29,11 @@ use tribunal_record::findings::Findings;
 use super::leases::{Lease, LeaseKeeper};
 use super::tail::FileTail;
 
-/// The name of the next file, until it has its lease.
+/// The temporary name of a new file. It gets the shared name only once it has its lease.
 const NEXT: &str = "next";
 
-/// The longest readable line. A line must be read whole, because its outcome may follow its
-/// details.
+/// The longest readable line. The start of a long line would not be enough, because the result of
+/// an assertion may come after any amount of details.
 const LINE_BYTES_MAX: usize = 256 << 20;
 
 /// The way in which the programs that write to a folder have ended.
@@ -35,25 +46,28 @@ pub enum WriterEnd {
 }
 
 /// Turns the lines of one program into findings.
-struct LineJudge {
+struct LineParser {
+    /// The program's name in reports.
     source: String,
     /// True if the findings quote a line from a file of this program. The report may then name that
     /// file, so the folder must be kept.
     has_evidence: bool,
 }
 
+/// The output folder of one program.
 pub struct SdkFolder {
-    judge: LineJudge,
+    parser: LineParser,
     path: PathBuf,
     /// The lease on the file that the next process will open, if this file system has leases.
     lease: Option<Lease>,
+    /// The numbered files, each with the position up to which it has been read.
     files: Vec<(PathBuf, FileTail)>,
 }
 
 impl SdkFolder {
     pub fn new(source: String, path: &Path, keeper: &LeaseKeeper) -> SdkFolder {
         let mut folder = SdkFolder {
-            judge: LineJudge {
+            parser: LineParser {
                 source,
                 has_evidence: false,
             },
@@ -61,7 +75,7 @@ impl SdkFolder {
             lease: None,
             files: Vec::new(),
         };
-        folder.replace_file(keeper);
+        folder.replace_shared_file(keeper);
         folder
     }
 
@@ -73,31 +87,32 @@ impl SdkFolder {
         self.lease.is_some()
     }
 
-    /// Collects the file that a process has opened or is opening, if there is one.
+    /// Performs steps 3 and 4, if a process has opened the shared file or is opening it.
     pub fn take_new_file(&mut self, keeper: &LeaseKeeper) {
         match &self.lease {
             Some(lease) if lease.is_untouched() => {}
             Some(_) => {
-                // Link instead of renaming, because the shared name must exist at all times.
-                self.keep_file(|from, to| fs::hard_link(from, to));
-                self.replace_file(keeper);
+                // After a rename, the shared name would be missing for a moment. Another process
+                // could then create a file there that has no lease.
+                self.number_shared_file(|from, to| fs::hard_link(from, to));
+                self.replace_shared_file(keeper);
             }
-            None => self.keep_file(|from, to| fs::rename(from, to)),
+            None => self.number_shared_file(|from, to| fs::rename(from, to)),
         }
     }
 
     /// Gives the SDK's file a numbered name with `give_name`, and starts to follow it.
-    fn keep_file(&mut self, give_name: fn(&Path, &Path) -> std::io::Result<()>) {
-        let own = self
+    fn number_shared_file(&mut self, give_name: fn(&Path, &Path) -> std::io::Result<()>) {
+        let numbered = self
             .path
             .join(format!("sdk-{}.jsonl", self.files.len() + 1));
-        if give_name(&self.path.join(FILE), &own).is_ok() {
-            self.files.push((own, FileTail::new(LINE_BYTES_MAX)));
+        if give_name(&self.path.join(FILE), &numbered).is_ok() {
+            self.files.push((numbered, FileTail::new(LINE_BYTES_MAX)));
         }
     }
 
     /// Puts a new leased file in place, and unblocks the process that waits for the old one.
-    fn replace_file(&mut self, keeper: &LeaseKeeper) {
+    fn replace_shared_file(&mut self, keeper: &LeaseKeeper) {
         let (next, file) = (self.path.join(NEXT), self.path.join(FILE));
         let lease = keeper.create(&next);
         let lease = lease.and_then(|lease| fs::rename(&next, &file).map(|()| lease));
@@ -114,8 +129,8 @@ impl SdkFolder {
         let mut errors = Vec::new();
         for (path, tail) in &mut self.files {
             let mut on_line = |line: &str, at| {
-                if !self.judge.add_events(findings, line, path, at) {
-                    self.judge.add_unreadable(findings, line, path);
+                if !self.parser.add_events(findings, line, path, at) {
+                    self.parser.add_unreadable(findings, line, path);
                 }
             };
             // A program may start any number of processes, so the files do not stay open.
@@ -131,38 +146,40 @@ impl SdkFolder {
         if self.lease.take().is_some_and(|lease| lease.is_untouched()) {
             let _ = fs::remove_file(self.path.join(FILE));
         }
-        self.keep_file(|from, to| fs::rename(from, to));
+        // A file that still has the shared name was opened since the last `take_new_file`.
+        self.number_shared_file(|from, to| fs::rename(from, to));
         for (path, error) in self.read(findings) {
-            self.judge
+            self.parser
                 .add_unreadable(findings, &error.to_string(), &path);
         }
-        self.read_lines_without_end(findings, end);
+        self.read_unterminated_lines(findings, end);
 
         // Remove the folder and its parent if they are empty, since most programs use no SDK.
         for folder in self.path.ancestors().take(2) {
             let _ = fs::remove_dir(folder);
         }
-        self.judge.has_evidence
+        self.parser.has_evidence
     }
 
-    fn read_lines_without_end(&mut self, findings: &Mutex<Findings>, end: WriterEnd) {
+    /// Reads the last line of each file, if no newline follows it.
+    fn read_unterminated_lines(&mut self, findings: &Mutex<Findings>, end: WriterEnd) {
         for (path, tail) in &mut self.files {
             tail.finish(&mut |line, at| {
-                if self.judge.add_events(findings, line, path, at) {
+                if self.parser.add_events(findings, line, path, at) {
                     return;
                 }
                 // An unfinished JSON object from a killed program is torn, not unreadable.
                 if end == WriterEnd::Interrupted && line.starts_with('{') {
                     findings.lock().torn_lines += 1;
                 } else {
-                    self.judge.add_unreadable(findings, line, path);
+                    self.parser.add_unreadable(findings, line, path);
                 }
             });
         }
     }
 }
 
-impl LineJudge {
+impl LineParser {
     /// Adds the events of a line to the findings. Returns whether the whole line could be parsed.
     fn add_events(
         &mut self,

@@ -1,5 +1,18 @@
-//! Answers the requests to a system that is up. Each request has its own task, so a slow heal
-//! delays no other request.
+//! The server side of `tribunal up`, which starts a system and keeps it running for the user's own
+//! tests. Other commands connect to it through a Unix socket, and send one request each:
+//!
+//! | command | method | effect |
+//! |---|---|---|
+//! | `tribunal fault` | `list` | lists the faults and crashes so far |
+//! | `tribunal fault KIND …` | `inject` | injects a fault, which stays until it is healed |
+//! | `tribunal heal` | `heal` | heals faults |
+//! | `tribunal port` | `forward` | makes a port of a node reachable from the host |
+//! | `tribunal down` | `answer` | ends the run |
+//!
+//! Each request has its own task, so a slow heal delays no other request.
+//!
+//! An *order* is a fault as the user has asked for it. The nemesis *holds* it in place, and returns
+//! a handle, `held`. Releasing the handle begins the heal.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -38,15 +51,19 @@ pub struct Session {
     plan: Plan,
     live: Arc<LiveCluster>,
     pub nemesis: Nemesis,
+    /// The folder of the run.
     run: PathBuf,
     /// The time of the run at which the system became ready.
     began: Duration,
+    /// All faults so far, healed or not. A fault's id is its index.
     faults: Mutex<Vec<OrderedFault>>,
+    /// The tasks that forward ports. They end with the session.
     ports: Mutex<JoinSet<()>>,
     /// Descriptions of the nodes that have exited by themselves.
     crashes: Mutex<Vec<String>>,
     /// The failures of the user's tests, as `tribunal down` reports them.
     failures: Mutex<Vec<String>>,
+    /// Signalled by `tribunal down`.
     down: Notify,
 }
 
@@ -66,11 +83,12 @@ impl Session {
         }
     }
 
+    /// Describes the running system for the user: its folder, nodes, ports and logs.
     pub fn outline(&self) -> SystemOutline {
-        let stack = self.plan.system.services();
+        let services = self.plan.system.services();
         let outline_of = |node: &NodePlan| NodeOutline {
             name: node_name(node.node),
-            service: stack
+            service: services
                 .service_of(node.node)
                 .and_then(|it| it.own_name())
                 .map(str::to_owned),
@@ -90,6 +108,8 @@ impl Session {
         whole_millis(self.live.run.recorder.started().elapsed() - self.began)
     }
 
+    /// Returns the facts of the session that the verdict needs. An *optional* fault leaves the run
+    /// valid even if it had no effect.
     pub fn orders(&self) -> UserOrders {
         let faults = self.faults.lock();
         let optional = faults.iter().filter(|fault| fault.is_optional);
@@ -100,12 +120,14 @@ impl Session {
         }
     }
 
+    /// Returns the faults so far as entries of a schedule, each with the time for which it lasted.
     pub fn scheduled_faults(&self) -> Vec<ScheduledFault> {
         let (reports, faults) = (self.nemesis.reports(), self.faults.lock());
         let scheduled = faults.iter().map(|fault| fault.as_carried_out(&reports));
         scheduled.collect()
     }
 
+    /// Prints that a node has exited by itself, and remembers it for `list`.
     pub fn note_crash(&self, event: &ExitEvent) {
         let what = format!("{} {} by itself", node_name(event.node), event.exit);
         let says = self.live.with_log_tail(event.node, &what);
@@ -118,6 +140,7 @@ impl Session {
         self.down.notified().await;
     }
 
+    /// Receives the one request of a connection, and sends the reply.
     pub async fn serve(self: Arc<Session>, mut connection: Connection) {
         let answer = match connection.receive().await {
             Ok((request, listener)) => {
@@ -129,6 +152,8 @@ impl Session {
         connection.reply(&answer).await;
     }
 
+    /// Carries out a request. Only `Request::Port` comes with a `listener`. This process is in the
+    /// network of the run, so the client opens the port on the host, and passes the socket along.
     async fn answer(
         &self,
         request: Request,
@@ -152,8 +177,8 @@ impl Session {
     fn list(&self) -> Reply {
         let faults = self.faults.lock().clone();
         let mut reply = reply_about(&self.statuses(&faults), "no fault so far");
-        // A doubt would give the command an unknown verdict. A list only informs, even about faults
-        // that had a problem.
+        // `doubt` is set if a fault was skipped, had no effect or was not healed. It would make the
+        // client exit with an unknown verdict, which is wrong for a mere list.
         reply.doubt = None;
 
         let crashes = self.crashes.lock();
@@ -164,6 +189,8 @@ impl Session {
         reply
     }
 
+    /// Injects a fault, and replies once it is in place. If the order has a length, heals the fault
+    /// after that time, and replies only then.
     async fn inject(&self, order: &FaultOrder) -> anyhow::Result<Reply> {
         let scheduled = self.plan.resolve_order(order, &*self.live.run.system)?;
         self.check_network(&scheduled)?;
@@ -176,17 +203,18 @@ impl Session {
             fault.held.release();
             fault.held.await_end().await;
         }
-        Ok(self.report(&[fault]))
+        Ok(self.announce(&[fault]))
     }
 
     /// Refuses a fault that needs a virtual network, if the system has none.
     fn check_network(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
-        let alone = Schedule {
+        // `find_switch_fault` looks in a whole schedule for a fault that needs the virtual network.
+        let only_this_fault = Schedule {
             faults: vec![fault.clone()],
             ..Schedule::default()
         };
         // `is_inside` is true in the run's own namespaces, where the virtual network exists.
-        match find_switch_fault(&self.plan.system, &alone) {
+        match find_switch_fault(&self.plan.system, &only_this_fault) {
             Some(fault) if !is_inside() => refuse!(
                 "{fault} needs a virtual network, and this system has none; `{} up --net switch` gives it one, \
                  or says why it cannot",
@@ -224,6 +252,7 @@ impl Session {
         Ok(fault)
     }
 
+    /// Heals the faults with these ids, or all faults in place if `ids` is empty.
     async fn heal(&self, ids: &[u64]) -> anyhow::Result<Reply> {
         let mut faults = self.faults.lock().clone();
         if let Some(id) = ids.iter().find(|id| **id >= faults.len() as u64) {
@@ -246,11 +275,11 @@ impl Session {
         for fault in &faults {
             fault.held.await_end().await;
         }
-        Ok(self.report(&faults))
+        Ok(self.announce(&faults))
     }
 
     /// Returns a reply about faults that have changed, and prints them in the output of `up` too.
-    fn report(&self, faults: &[OrderedFault]) -> Reply {
+    fn announce(&self, faults: &[OrderedFault]) -> Reply {
         let statuses = self.statuses(faults);
         for status in &statuses {
             self.live.run.progress.print_line(&status.says);
@@ -259,8 +288,8 @@ impl Session {
     }
 
     fn statuses(&self, faults: &[OrderedFault]) -> Vec<FaultStatus> {
-        // Read the states before the reports, so that a fault that counts as over has its final
-        // report.
+        // The nemesis keeps a report on each fault, and may finish a fault at any time. So ask
+        // which faults are over first. Each of these then has its final report in `reports`.
         let in_place = Vec::from_iter(faults.iter().map(|fault| !fault.held.is_over()));
         let reports = self.nemesis.reports();
 
@@ -278,15 +307,15 @@ impl Session {
         port: Option<u16>,
         listener: TcpListener,
     ) -> anyhow::Result<Reply> {
-        let (node, inside) = self.find_port(target, port)?;
-        let outside = listener.local_addr()?;
+        let (node, node_address) = self.find_port(target, port)?;
+        let host_address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        self.ports.lock().spawn(forward_all(listener, inside));
+        self.ports.lock().spawn(forward_all(listener, node_address));
 
         Ok(Reply {
-            fields: json!({ "node": node, "host": outside.ip(), "port": outside.port() }),
-            text: outside.to_string(),
+            fields: json!({ "node": node, "host": host_address.ip(), "port": host_address.port() }),
+            text: host_address.to_string(),
             doubt: None,
         })
     }

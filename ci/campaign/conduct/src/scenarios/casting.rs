@@ -45,7 +45,7 @@ const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(2);
 
 /// A leader is steady once it has lasted for the system's recovery time divided by this. The
 /// recovery time covers several leases.
-const STEADY_PART: u32 = 10;
+const STEADY_DIVISOR: u32 = 10;
 
 /// The interval between leader probes. A probe may start a process at each node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
@@ -61,15 +61,17 @@ const RARE_FACTOR: usize = 3;
 /// lower.
 const FREQUENT_PER_SECOND: f64 = 3.0;
 
-/// The step between the offsets of faults in a test suite. Steps of the golden ratio spread any
-/// number of faults evenly.
+/// Faults should meet all parts of a suite. So each waits for another share of the suite's time,
+/// its *offset*, from 0 to 1. This is the step from one offset to the next. Steps of the golden
+/// ratio spread any number of faults evenly.
 const OFFSET_STEP: f64 = 0.618_034;
 
+/// Returns the offset from which a run begins to step.
 pub fn first_offset(seed: u64) -> f64 {
     stream(seed, "scenarios/offset").random()
 }
 
-/// Waits until `find` has returned the same leader for some time.
+/// Waits until `find` has returned the same leader for `time`, or until `is_over` returns true.
 async fn await_steady<F: Future<Output = Option<Node>>>(
     find: impl Fn() -> F,
     time: Duration,
@@ -123,7 +125,7 @@ impl LiveStage<'_> {
         let recovery = self.load.plan.system.promised_recovery();
         for service in self.layout.services.iter().filter(|it| it.leader.is_some()) {
             let find = || self.leader_among(&service.nodes);
-            let steady = await_steady(find, recovery / STEADY_PART, || self.is_broken());
+            let steady = await_steady(find, recovery / STEADY_DIVISOR, || self.is_broken());
             let _ = timeout(recovery.max(LEADER_WITHIN), steady).await;
         }
     }
@@ -149,7 +151,8 @@ impl LiveStage<'_> {
     pub(super) fn find_other_files(&self, fault: &ScheduledFault) -> Option<String> {
         let mut earlier = self.load.nemesis.reports();
         earlier.retain(|it| (it.after, &it.file) == (fault.after, &fault.file));
-        if earlier.is_empty() || !earlier.iter().all(|it| it.has_missed_moment()) {
+        let all_waited_in_vain = earlier.iter().all(|it| it.has_missed_moment());
+        if earlier.is_empty() || !all_waited_in_vain {
             return None;
         }
 
@@ -158,8 +161,9 @@ impl LiveStage<'_> {
             return None;
         };
         let calls = self.file_calls(&self.layout.services[self.layout.service_of(nodes)]);
-        let rare = calls.iter().filter(|it| it.is_worth_a_crash(action));
-        let patterns = Vec::from_iter(rare.map(|it| format!("{FILE_KIND_PREFIX}{}", it.files)));
+        let candidates = calls.iter().filter(|it| it.is_worth_a_crash(action));
+        let patterns =
+            Vec::from_iter(candidates.map(|it| format!("{FILE_KIND_PREFIX}{}", it.files)));
         // The fault's files do get this call, so keep them.
         if patterns.contains(fault.file.as_ref()?) {
             return None;
@@ -176,25 +180,28 @@ impl LiveStage<'_> {
             return Vec::new();
         }
 
+        // All times here count from the origin of the run's timeline.
         let timeline = self.load.run().timeline().clone();
         let start = timeline.time_of(Phase::Start..=Phase::Start);
-        let served = start.map_or(Duration::ZERO, |it| {
+        let end_of_start = start.map_or(Duration::ZERO, |it| {
             it.end.saturating_duration_since(timeline.origin)
         });
-        let disturbed = self.disturbed_times(if service.is_cluster {
+        // After a heal, a cluster may still hold an election.
+        let aftermath = if service.is_cluster {
             ELECTION
         } else {
             Duration::ZERO
-        });
-        // Count a call only if it came after the first start, and outside every disturbed time.
-        let is_in_service = |at: &&Duration| {
+        };
+        let disturbed = self.disturbed_times(aftermath);
+        let is_undisturbed = |at: &&Duration| {
             let earlier = &disturbed[..disturbed.partition_point(|it| it.start <= **at)];
-            **at > served && !earlier.last().is_some_and(|it| it.contains(at))
+            **at > end_of_start && !earlier.last().is_some_and(|it| it.contains(at))
         };
 
+        // Count the undisturbed calls of all nodes, by their kind and their files.
         let mut counts = BTreeMap::new();
         for call in calls {
-            let count = call.times.iter().filter(is_in_service).count();
+            let count = call.times.iter().filter(is_undisturbed).count();
             *counts.entry((call.action, call.files)).or_insert(0) += count;
         }
         let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
@@ -202,18 +209,18 @@ impl LiveStage<'_> {
 
         // Find the total undisturbed time, from which the rates follow.
         let now = timeline.origin.elapsed();
-        let lost = disturbed
+        let disturbed_time = disturbed
             .iter()
             .map(|it| it.end.min(now).saturating_sub(it.start))
             .sum::<Duration>();
-        let calm = now.saturating_sub(served + lost);
+        let undisturbed_time = now.saturating_sub(end_of_start + disturbed_time);
 
         let most = counts.last().map_or(0, |(_, count)| *count);
         let calls = counts.into_iter().map(|((action, files), count)| FileCall {
             action,
             files,
             is_rare: RARE_FACTOR * count <= most,
-            is_frequent: count as f64 >= FREQUENT_PER_SECOND * calm.as_secs_f64(),
+            is_frequent: count as f64 >= FREQUENT_PER_SECOND * undisturbed_time.as_secs_f64(),
         });
         calls.collect()
     }
@@ -233,8 +240,8 @@ impl LiveStage<'_> {
     }
 
     /// Waits until the clients are at work, so that the next fault meets a request. A workload only
-    /// needs the time `calm`. With a suite, wait for its first request after an offset, which
-    /// differs each time. Returns false if the suite is seen to send no request.
+    /// needs the time `calm`. With a suite, first sleep for the next offset (see `OFFSET_STEP`),
+    /// and then wait for a request. Returns false if the suite is seen to send no request.
     pub(super) async fn await_traffic(&mut self, calm: Duration) -> bool {
         let tests = match self.load.tests {
             Some(tests) if !self.layout.has_workload => tests,

@@ -4,10 +4,10 @@
 //! A single write proves neither. It may have gone to another shard, or may not need this service.
 //! So the wait has up to three parts, which `Pending` lists.
 //!
-//! A system's contract may *promise* that the other nodes serve during a fault. A failover that
-//! does not come is then evidence against the system. Otherwise the round only does not count as a
-//! test. A `LastFault` is just a kind of fault with its nodes. It is named after `minority-down`,
-//! the last scenario of a run, which tests the same promise.
+//! If no failover comes in time, the step is *missed*, and its round does not count as a test. That
+//! is no violation. But a system's contract may *promise* that the other nodes serve during this
+//! fault. The run then also records a `MissedFailover`, and repeats the fault to decide the
+//! verdict.
 
 use std::time::Duration;
 
@@ -37,14 +37,17 @@ const STALL_OPERATIONS: f64 = 20.0;
 /// A time below the shortest usual election timeout (Raft paper, §9.3).
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 
-/// The number of failed writes that shows an outage. Fewer prove nothing, because a `cas` often
-/// fails for good reason.
+/// The number of writes that must have been sent without a success to show an outage. Fewer prove
+/// nothing, because a `cas` often fails for good reason.
 const WRITES_MIN: u64 = 10;
 
 /// A failover that the system promised and did not deliver. The next round plays the scenario
 /// `minority-down`, which takes the same nodes away again and decides the verdict.
 pub struct MissedFailover {
+    /// The kind of fault, with its nodes. The type is named after its usual place, at the end of a
+    /// run.
     pub fault: LastFault,
+    /// The time of the wait.
     pub time: Span,
 }
 
@@ -89,7 +92,8 @@ impl LiveStage<'_> {
             Failover::Required(service)
         };
 
-        // The step's `--within` replaces the default limit.
+        // The step's `--within` replaces the default limit. `full_limit` is the time that the step
+        // asks for, and `limit` the time that it gets.
         let default_limit = self.failovers.limit(failover, plan, &self.layout);
         let full_limit = wait.within.unwrap_or(default_limit);
         let mut limit = full_limit;
@@ -100,8 +104,9 @@ impl LiveStage<'_> {
             limit = limit.min(self.budget.time_for_waits());
         }
 
-        // Hold the system to its promise only if the wait is required and gets the default time.
-        // Two faults in one round may have hit both copies of a shard, which no system survives.
+        // Hold the system to its promise only if the wait is required, and gets at least the
+        // default time. A sharded system is also excused if the round had several faults. They may
+        // have hit both copies of a shard, which no system survives.
         let may_lack_copy = self.has_shards(away) && self.round_faults.len() > 1;
         let mut promised = None;
         if !wait.is_optional && limit >= default_limit && !may_lack_copy {
@@ -133,9 +138,10 @@ impl LiveStage<'_> {
         }
 
         let why = pending.describe(away);
-        // Without a leader probe, a generated scenario hits the nodes in turn. Losing a follower
-        // does no harm, so a node that is missed this badly must have been the leader. `AtLeader`
-        // makes the report disregard the rounds that succeeded at other nodes.
+        // Without a leader probe, a generated scenario hits the nodes in turn. The loss of a
+        // follower would not have stalled anything, so this node was probably the leader. The
+        // rounds that succeeded at other nodes then say nothing about a failover. `AtLeader` makes
+        // the report disregard them.
         Err(match self.layout.services[service].leader {
             None if is_generated => Miss::AtLeader(why),
             _ => Miss::Goal(why),
@@ -144,17 +150,23 @@ impl LiveStage<'_> {
 
     /// Waits for a takeover, with no time limit of its own. Keeps `pending` up to date with the
     /// part that is still missing.
+    ///
+    /// Once all sampled keys are written, the first of these signs shows a takeover:
+    ///
+    /// 1. A key has moved, or the writes have stalled and resumed.
+    /// 2. Another node claims the leader's role, if one is expected to. This waits for it.
+    /// 3. A leader is away, and the writes had a gap as long as an election.
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
-        // First wait for a write of the load, and then let `ShardWrites` write a sample of keys
-        // through every node. With few clients, the new leader may have no client that writes. In
-        // that case, begin the sample after `STALL_MIN`.
-        let limit = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
+        // First wait for a write of the run's clients. Then let `ShardWrites` write a sample of
+        // keys through every node. With few clients, the new leader may have no client that writes,
+        // so the first wait might never end. In that case, begin the sample after `STALL_MIN`.
+        let sample_after = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
             Duration::MAX
         } else {
             STALL_MIN
         };
-        let has_write = self.await_goal(Goal::Writes(1), away, limit).await;
+        let has_write = self.await_goal(Goal::Writes(1), away, sample_after).await;
         let mut writes = ShardWrites::start(self.load.run(), away);
         if !has_write {
             self.await_goal(Goal::Writes(1), away, Duration::MAX).await;
@@ -163,12 +175,12 @@ impl LiveStage<'_> {
         *pending = Pending::Shards(writes.clone());
         let longest_gap = began.elapsed().max(writes.await_all().await);
         let has_moved = self.has_shards(away) && writes.has_key_moved();
-        // A key that moved, or a stall that ended, shows a takeover. If no node is away, the writes
-        // are all there is to wait for.
+        // Sign 1. If no node is away, the writes are all there is to wait for.
         if has_moved || self.is_stall(longest_gap, STALL_MIN) || away.is_empty() {
             return Takeover::Seen;
         }
 
+        // Sign 2.
         if self.expects_successor(away) {
             *pending = Pending::Successor;
             while !self.has_successor(away).await {
@@ -177,18 +189,20 @@ impl LiveStage<'_> {
             return Takeover::Seen;
         }
 
-        // If a leader is away and no successor can be recognised, all other nodes already lead some
-        // shard. Then a gap in the writes as long as an election is evidence enough.
+        // Sign 3. A leader is away, but no successor is expected if all other nodes already lead
+        // some shard. A probe then cannot show which of them has taken over.
         if self.leaders.lock().is_any_leader(away) && self.is_stall(longest_gap, ELECTION_MIN) {
             return Takeover::Seen;
         }
         Takeover::Unnoticed
     }
 
-    /// Waits out the limit, and returns `promise` if the system has had its full time to keep it.
+    /// Sleeps until the wait has timed out. Returns `promise` if the system has had its full time
+    /// to keep it.
     ///
     /// Earlier faults of the round may still be healing, and the promise does not cover the loss of
-    /// their nodes too. So first wait for them, also for at most `limit`.
+    /// their nodes too. So with a promise, `limit` counts only from the end of those faults. If
+    /// they last longer than `limit` themselves, this returns `None` at that point.
     async fn await_deadline(
         &self,
         limit: Duration,
@@ -208,12 +222,13 @@ impl LiveStage<'_> {
         promise
     }
 
-    fn has_fault_besides(&self, last: &LastFault) -> bool {
+    /// Returns whether a fault of this round is still in place on other targets than `promised`.
+    fn has_fault_besides(&self, promised: &LastFault) -> bool {
         let mut open = self
             .round_faults
             .iter()
             .filter(|(_, handle)| !handle.is_over());
-        open.any(|(id, _)| self.journal.schedule.faults[*id as usize].targets != last.targets)
+        open.any(|(id, _)| self.journal.schedule.faults[*id as usize].targets != promised.targets)
     }
 
     /// Returns whether a gap between writes is long enough to be a stall. Never true for a test
@@ -251,6 +266,7 @@ impl LiveStage<'_> {
             .has_successor(self.layout.service_of(away), &leaders)
     }
 
+    /// Returns the remaining nodes of the service that has the nodes `away`.
     fn peers_of(&self, away: &[Node]) -> Vec<Node> {
         let mut nodes = self.layout.services[self.layout.service_of(away)]
             .nodes

@@ -3,9 +3,12 @@
 //! the `LiveStage`, which plays them on the cluster.
 //!
 //! An *attempt* is a scenario at one service, or at one *edge*: the connections from one service to
-//! another. A *turn* is one round of an attempt. An attempt gets at least `attempt.turns` turns,
-//! and then more until it has played for `attempt.repeats_for`. It ends sooner if the load's time
-//! is up, or if it has nothing to hit.
+//! another. A *turn* is one round of an attempt. For example, `crash` at the service `db` is an
+//! attempt, and each of its turns is one script that crashes nodes of `db`. An attempt gets at
+//! least `attempt.turns` turns, and then more until it has played for `attempt.repeats_for`. It
+//! ends sooner if the load's time is up, or if it has nothing to hit.
+//!
+//! # The order
 //!
 //! An attempt's `Rank` decides its place in the order and its claim to time. A *pass* goes through
 //! steps 1 to 4, and passes are repeated while time is left:
@@ -18,6 +21,19 @@
 //!
 //! The turns of the rank `Walk` are slipped in between those of steps 2 to 4. The rank `Last` is
 //! for faults on a job queue, and has a supply of its own, `after_load`.
+//!
+//! # One round
+//!
+//! The `agenda` is the queue of the steps above, and `walks` is a second queue next to it. The loop
+//! of rounds does this:
+//!
+//! 1. It calls `next_round`, which lets a walk or the front of the agenda write a script. An item
+//!    stays at the front until it has no more rounds.
+//! 2. It plays the script, and calls `note_result`. A turn that did not achieve its aim is a
+//!    `Miss`. `end_turn` decides whether the attempt goes on, and `count_turn` adds the result to
+//!    the report.
+//! 3. It reads the writes back, and checks the history. The next call of `next_round` then adds up
+//!    the time of the whole round.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -39,12 +55,13 @@ use super::time_budget::TimeBudget;
 use super::timed::TimedScripts;
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-/// The factor by which an attempt may exceed its time, counting the read-back and the check after
-/// each of its rounds. Slow checks must not leave it only one turn.
-const STRETCH_MAX: u32 = 3;
+/// An attempt's `repeats_for` counts only the time of its scripts, because slow checks after each
+/// round would otherwise leave it a single turn. With the checks, it may take this many times as
+/// long.
+const WITH_CHECKS_FACTOR: u32 = 3;
 
-/// A walk aims to have played all its time once the other rounds of its pass have taken this long.
-/// Most bugs show by then.
+/// The rounds of a walk are spread over the first part of a pass, in which the other rounds take
+/// this long. Most bugs show by then.
 const WALK_SPREAD: Duration = Duration::from_secs(20);
 
 /// Half the time of a walk's usual round.
@@ -53,33 +70,38 @@ const HALF_WALK_ROUND: Duration = Duration::from_secs(2);
 /// The generated rounds that are still to come.
 #[derive(Default)]
 pub struct GeneratedScripts {
+    /// The rest of the current pass, without the walks.
     agenda: VecDeque<AgendaItem>,
     /// The walks of the current pass. The walk at the front comes next, or has the current round.
     walks: VecDeque<AttemptState>,
+    /// True if the current round belongs to the front of `walks`, and not of `agenda`.
     is_walking: bool,
-    /// The time at which the current round began. `time_of_others` is the total of this pass's
-    /// rounds, without the walks.
+    /// The time at which the current round began.
     round_began: Option<Instant>,
+    /// The total time of this pass's rounds, without the walks.
     time_of_others: Duration,
     /// The time of the walks in all passes, with their checks.
     time_of_walks: Duration,
     /// The attempts that had nothing to hit: no node reads its clock, or their edge has no traffic.
     /// Later attempts at the same place are skipped.
-    fruitless: Vec<Attempt>,
+    without_target: Vec<Attempt>,
 }
 
 enum AgendaItem {
     Attempt(Box<AttemptState>),
-    /// The random faults of this pass, which are generated only when their time is known.
-    Draw(u64),
-    /// The random faults, once generated. Here and below, `first_fault` is the number of faults
-    /// that the load had had when this item or pass began.
+    /// A placeholder for the random faults of the pass with this number. They are generated only
+    /// when it reaches the front, because their length depends on the time that is left.
+    RandomToGenerate(u64),
+    /// The random faults, once generated.
     Random {
         scripts: TimedScripts,
+        /// The length of `stage.journal`, the list of the load's faults, when these began.
         first_fault: usize,
     },
+    /// The point at which the load either begins another pass or closes.
     EndOfPass {
         pass: u64,
+        /// The length of `stage.journal` when this pass began.
         first_fault: usize,
     },
 }
@@ -87,17 +109,21 @@ enum AgendaItem {
 /// The progress of one attempt through its turns.
 struct AttemptState {
     planned: PlannedAttempt,
-    /// The rank in this pass. After the first pass, every attempt is `Spare`: it runs only if the
-    /// load has time left.
+    /// The rank that decides the attempt's claim to time. In the first pass, it is
+    /// `planned.attempt.rank`. Later it is always `Spare`: the attempt runs only if the load has
+    /// time left. The planned rank still decides its place in the order.
     rank: Rank,
-    /// The number of the next turn, from 0.
+    /// The number of the next turn, from 0. It begins at 1 if turn 0 is an item of its own, with
+    /// the rank `Essential` or `First`.
     turn: usize,
-    /// An offset to `turn`. The script is written as if the attempt had had this many more turns.
+    /// An offset to `turn` for writing the script, by which a walk begins at a random theme. See
+    /// `plan_attempts`.
     skipped_turns: usize,
     is_over: bool,
-    /// The time of the turns so far. `time_taken` also includes the checks after them.
+    /// The time of the turns so far: only of their scripts, and with the checks after them.
     time_played: Duration,
-    time_taken: Duration,
+    time_with_checks: Duration,
+    /// The start of the current turn. `None` between turns, and for a turn that has no script.
     turn_began: Option<Instant>,
     /// The number of operations that had timed out when the current turn began.
     timeouts_before: u64,
@@ -114,13 +140,14 @@ impl GeneratedScripts {
             .progress
             .print_line(&stage.budget.describe_end());
 
-        // Play the random faults first if some kinds have no script, so that those do not depend on
-        // the time that is left. With `is_only_walk`, a soak leaves them to its other runs.
+        // Some kinds of fault have no scenario, and come only among the random faults. If the run
+        // has such a kind, move the random faults to the front, so that a lack of time cannot drop
+        // them. With `is_only_walk`, a soak leaves these kinds to its other runs.
         let faults = &stage.load.plan.faults;
         if faults.has_unscripted_kinds() && !faults.is_only_walk {
             scripts
                 .agenda
-                .retain(|it| !matches!(it, AgendaItem::Draw(_)));
+                .retain(|it| !matches!(it, AgendaItem::RandomToGenerate(_)));
             let generated_before_load = &stage.journal.planned;
             scripts.begin_random(stage, generated_before_load);
         }
@@ -134,12 +161,13 @@ impl GeneratedScripts {
         scripts
     }
 
+    /// Plans steps 1 to 4 of a pass, and its walks.
     fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
         self.time_of_others = Duration::ZERO;
         self.walks = plan_attempts(stage, pass, &[Rank::Walk]).collect();
         self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
         if !stage.load.plan.faults.is_only_walk {
-            self.agenda.push_back(AgendaItem::Draw(pass));
+            self.agenda.push_back(AgendaItem::RandomToGenerate(pass));
         }
         self.add_attempts(stage, pass, &[Rank::Basic, Rank::Further, Rank::Spare]);
 
@@ -170,22 +198,23 @@ impl GeneratedScripts {
         match self.agenda.front() {
             Some(AgendaItem::EndOfPass { .. }) => true,
             // The essential attempts come first, because a walk must know how long a failover
-            // takes. Random faults have times of their own.
+            // takes.
             Some(AgendaItem::Attempt(state)) if state.planned.attempt.rank == Rank::Essential => {
                 false
             }
+            // Random faults follow their own timetable, which a walk must not interrupt.
             Some(AgendaItem::Random { .. }) | None => false,
-            Some(AgendaItem::Attempt(_) | AgendaItem::Draw(_)) => {
+            Some(AgendaItem::Attempt(_) | AgendaItem::RandomToGenerate(_)) => {
                 is_behind && budget.has_room_for_walk(self.time_of_walks, self.count_first_turns())
             }
         }
     }
 
-    /// Counts the scenarios that have not had any turn yet.
+    /// Counts the scenarios that have not had any turn yet. The first random faults count as one.
     fn count_first_turns(&self) -> usize {
         let is_first = |item: &&AgendaItem| match item {
             AgendaItem::Attempt(state) => state.rank == Rank::First && state.turn == 0,
-            AgendaItem::Draw(pass) => *pass == 0,
+            AgendaItem::RandomToGenerate(pass) => *pass == 0,
             AgendaItem::Random { .. } | AgendaItem::EndOfPass { .. } => false,
         };
         self.agenda.iter().filter(is_first).count()
@@ -200,10 +229,11 @@ impl GeneratedScripts {
         }
     }
 
-    /// Adds the time of the last round, which has been checked by now.
-    fn close_round(&mut self, stage: &mut LiveStage<'_>) {
+    /// Adds the time of the last round, which has been checked by now. After a walk, the next walk
+    /// in the queue gets its chance.
+    fn add_time_of_round(&mut self, stage: &mut LiveStage<'_>) {
         if let Some(state) = self.current() {
-            state.close_turn(stage);
+            state.add_time_of_turn(stage);
         }
 
         let time = self.round_began.replace(Instant::now());
@@ -227,7 +257,7 @@ impl GeneratedScripts {
     /// Takes the first item off the agenda, once it has no more rounds.
     fn advance(&mut self, stage: &mut LiveStage<'_>) {
         match self.agenda.pop_front() {
-            Some(AgendaItem::Draw(pass)) => self.draw_random(stage, pass),
+            Some(AgendaItem::RandomToGenerate(pass)) => self.generate_random(stage, pass),
             Some(AgendaItem::Random { first_fault, .. }) => {
                 let mut reports =
                     (first_fault..stage.journal.len()).filter_map(|id| stage.report(id as u64));
@@ -247,11 +277,13 @@ impl GeneratedScripts {
         }
     }
 
-    fn draw_random(&mut self, stage: &mut LiveStage<'_>, pass: u64) {
+    /// Generates the random faults of a pass, if there is time for them.
+    fn generate_random(&mut self, stage: &mut LiveStage<'_>, pass: u64) {
         match stage.budget.time_for_random(pass) {
             Some(time) => {
                 let mut faults = stage.load.plan.draw_round(pass, time);
-                faults.retain(|it| it.fault != FaultKind::Clock || self.is_any_clock_read(stage));
+                faults
+                    .retain(|it| it.fault != FaultKind::Clock || self.may_any_clock_be_read(stage));
                 self.begin_random(stage, &faults);
             }
             None if pass == 0 => stage.tally.add(RANDOM, Err(Miss::NoTime)),
@@ -259,23 +291,25 @@ impl GeneratedScripts {
         }
     }
 
-    fn is_any_clock_read(&self, stage: &LiveStage<'_>) -> bool {
+    /// Returns false once the attempts at every service that allows clock faults have shown that
+    /// its nodes never read their clocks.
+    fn may_any_clock_be_read(&self, stage: &LiveStage<'_>) -> bool {
         let unread = self
-            .fruitless
+            .without_target
             .iter()
             .filter(|it| it.kind == FaultKind::Clock);
-        let all = stage
+        let with_clock_faults = stage
             .layout
             .services
             .iter()
             .filter(|it| it.allows(FaultKind::Clock, 1));
-        unread.count() < all.count()
+        unread.count() < with_clock_faults.count()
     }
 }
 
 impl Supply<LiveStage<'_>> for GeneratedScripts {
     async fn next_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
-        self.close_round(stage);
+        self.add_time_of_round(stage);
         loop {
             self.is_walking = self.is_walk_due(&stage.budget);
             if self.is_walking {
@@ -287,7 +321,7 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
             }
 
             let round = match self.agenda.front_mut()? {
-                AgendaItem::Attempt(state) if !state.is_among(&self.fruitless) => {
+                AgendaItem::Attempt(state) if !state.shares_target_with(&self.without_target) => {
                     state.write_round(stage).await
                 }
                 AgendaItem::Random { scripts, .. } => scripts.next_in_time(stage).await,
@@ -307,11 +341,11 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
         let result = result.map_err(|it| it.miss);
 
         let attempt = state.planned.attempt.clone();
-        let may_be_fruitless = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
-        let is_fruitless = may_be_fruitless && matches!(result, Err(Miss::NotApplicable(_)));
+        let may_lack_target = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
+        let lacks_target = may_lack_target && matches!(result, Err(Miss::NotApplicable(_)));
         state.end_turn(stage, result);
-        if is_fruitless {
-            self.fruitless.push(attempt);
+        if lacks_target {
+            self.without_target.push(attempt);
         }
     }
 
@@ -320,6 +354,7 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     }
 }
 
+/// Returns the attempts of these ranks in a pass, in their order, before their first turn.
 fn plan_attempts(
     stage: &LiveStage<'_>,
     pass: u64,
@@ -358,7 +393,7 @@ fn plan_attempts(
         },
         is_over: false,
         time_played: Duration::ZERO,
-        time_taken: Duration::ZERO,
+        time_with_checks: Duration::ZERO,
         turn_began: None,
         timeouts_before: 0,
         planned,
@@ -366,19 +401,22 @@ fn plan_attempts(
 }
 
 impl AttemptState {
-    fn close_turn(&mut self, stage: &mut LiveStage<'_>) {
+    /// Adds the time of the last turn with its checks. `end_turn` has already added it without
+    /// them.
+    fn add_time_of_turn(&mut self, stage: &mut LiveStage<'_>) {
         if let Some(began) = self.turn_began.take() {
             stage.budget.add_turn(began.elapsed());
-            self.time_taken += began.elapsed();
+            self.time_with_checks += began.elapsed();
         }
     }
 
+    /// Writes the script of the next turn. Returns `None` if the attempt is over.
     async fn write_round(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         while self.needs_turn(stage) {
             let began = Instant::now();
             if !stage
                 .budget
-                .begin_turn(stage.urgency(&self.planned, self.rank, self.turn))
+                .begin_turn(stage.rank_for_time(&self.planned, self.rank, self.turn))
             {
                 self.end_turn(stage, Err(Miss::NoTime));
                 break;
@@ -406,10 +444,10 @@ impl AttemptState {
 
             self.turn_began = Some(began);
             self.timeouts_before = stage.load.run().meter().timeouts;
-            // No request may follow a quiet script. The rank `Last` is for faults on a job queue,
-            // which a request could wake up.
             return Some(Round {
                 script: Script {
+                    // Clients send nothing after a quiet script. Some job queues look for abandoned
+                    // jobs only when a new job arrives, so a request could hide the loss of a job.
                     is_quiet: attempt.rank == Rank::Last,
                     ..Script::generated(scenario.name, steps)
                 },
@@ -428,19 +466,22 @@ impl AttemptState {
         None
     }
 
+    /// Returns whether the attempt still lacks some of its minimum turns, or some of its time.
     fn needs_turn(&self, stage: &LiveStage<'_>) -> bool {
         let attempt = &self.planned.attempt;
-        // The times of the built-in systems include their checks, which are known to be quick.
-        let stretch = if stage.load.plan.system.info.is_built_in() {
+        // The checks of a built-in system are known to be quick, so they get no extra time.
+        let factor = if stage.load.plan.system.info.is_built_in() {
             1
         } else {
-            STRETCH_MAX
+            WITH_CHECKS_FACTOR
         };
         let has_time = self.time_played < attempt.repeats_for
-            && self.time_taken < stretch * attempt.repeats_for;
+            && self.time_with_checks < factor * attempt.repeats_for;
         !self.is_over && (self.turn < attempt.turns || has_time)
     }
 
+    /// Records the result of a turn, and decides whether the attempt is over. A turn that got no
+    /// script ends here too.
     fn end_turn(&mut self, stage: &mut LiveStage<'_>, result: Result<(), Miss>) {
         let is_repetition = self.turn >= self.planned.attempt.turns;
         self.turn += 1;
@@ -473,10 +514,10 @@ impl AttemptState {
     }
 
     /// Returns whether this attempt has the same edge, or the same service and kind, as one of the
-    /// `fruitless` ones.
-    fn is_among(&self, fruitless: &[Attempt]) -> bool {
+    /// `without_target` ones.
+    fn shares_target_with(&self, without_target: &[Attempt]) -> bool {
         let attempt = &self.planned.attempt;
-        fruitless.iter().any(|other| match &other.edge {
+        without_target.iter().any(|other| match &other.edge {
             Some(_) => other.edge == attempt.edge,
             None => (other.service, other.kind) == (attempt.service, attempt.kind),
         })
@@ -491,7 +532,7 @@ impl LiveStage<'_> {
     ///   (`is_open`). Only their first turn is `Essential` by itself, and that may have missed.
     /// - The first turn of a walk.
     /// - The first turn of the closing restarts, unless `--time` has fixed the length of the load.
-    fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
+    fn rank_for_time(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
         let is_needed = match rank {
             Rank::Basic => {
                 planned.scenario.essential.is_some()
@@ -529,7 +570,8 @@ impl LiveStage<'_> {
         // The results of the waits in this turn's script.
         let seen = std::mem::take(&mut self.seen);
 
-        // A failover is counted by the takeover that was seen, whatever the later steps did.
+        // A failover is counted by the takeover that the script has seen, whatever the later steps
+        // did. Its fault must have taken effect.
         if planned.scenario.essential == Some(Essential::Failover)
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
@@ -553,6 +595,7 @@ impl LiveStage<'_> {
             return;
         }
 
+        // Any other turn counts by its result, after its evidence is recorded.
         match (attempt.evidence, &result) {
             (None, _) | (_, Err(Miss::NoTime)) => {}
             (Some(Evidence::WriteTraffic), Ok(())) => {

@@ -7,6 +7,12 @@
 //!
 //! If the faults of a run waited for the system, fixed times would not reproduce it. Such a run
 //! `is_recorded_as_scripts`, and a replay follows those. Any other replay follows the schedule.
+//!
+//! For each round, the caller calls `save_script` and `begin_round`, reports the steps and the
+//! faults as they come, and calls `end_round`. After the last round, `finish` saves the files.
+//!
+//! A run may end with the scenario `minority-down`, which keeps a few nodes broken while the others
+//! must serve. Its fault has no fixed length, so a schedule has a separate field for it, `last`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,24 +34,32 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The scripts, rounds and faults that a load has played so far.
 pub struct FaultJournal {
-    /// The faults that were generated or read before the load.
+    /// The faults that were generated or read before the load, and that may or may not come.
     pub planned: Vec<ScheduledFault>,
+    /// The faults that have come so far. A fault's *id* is its index in this list.
     pub schedule: Schedule,
+    /// The options of the run, from which the campaign file is written.
     plan: Plan,
+    /// The scripts that the run has generated and saved so far.
     generated: Vec<Script>,
+    /// The rounds that have ended.
     rounds: Vec<RoundReport>,
+    /// The round that is being played.
     open_round: Option<RoundReport>,
     /// For each step of the open round, the time that `--at` gives it.
     step_times: Vec<Option<Duration>>,
+    /// The number of rounds that each scenario has begun.
     rounds_by_scenario: BTreeMap<String, u32>,
-    /// The faults whose length is not known yet.
+    /// The ids of the *held* faults: they stay until a later step heals them, so their length is
+    /// not known yet.
     held: BTreeSet<u64>,
-    /// The id of the fault of `minority-down`, the scenario that keeps a few nodes broken while the
-    /// others must serve.
-    last_id: Option<usize>,
+    /// The id of the fault of `minority-down`, once that has begun.
+    minority_down_id: Option<usize>,
+    /// The start of the load, from which the times in the schedule count.
     began: Instant,
+    /// The start of the history, from which the times in the reports of rounds count.
     history_began: Instant,
-    saved: Option<Instant>,
+    schedule_saved_at: Option<Instant>,
 }
 
 impl FaultJournal {
@@ -60,13 +74,14 @@ impl FaultJournal {
             step_times: Vec::new(),
             rounds_by_scenario: BTreeMap::new(),
             held: BTreeSet::new(),
-            last_id: None,
+            minority_down_id: None,
             began: load.began,
             history_began: load.run().recorder.started().into(),
-            saved: None,
+            schedule_saved_at: None,
         }
     }
 
+    /// Returns the number of faults so far, which is also the id of the next.
     pub fn len(&self) -> usize {
         self.schedule.faults.len()
     }
@@ -76,8 +91,8 @@ impl FaultJournal {
         whole_millis(self.began.elapsed())
     }
 
-    /// Adds a generated script to the campaign file. Returns its index, unless the file has a schedule
-    /// or scripts of its own.
+    /// Adds a generated script to the campaign file, and returns its index there. Does nothing and
+    /// returns `None` if the user supplied the faults, or if the run is not recorded as scripts.
     pub fn save_script(
         &mut self,
         script: &Script,
@@ -131,8 +146,9 @@ impl FaultJournal {
         round
     }
 
-    /// Notes the time at which a step begins. A fault with `--at` is handed to the nemesis early,
-    /// and begins only at that time after the start of its round.
+    /// Notes the time at which a step begins. `position` is its index in the script. A fault with
+    /// `--at` is handed to the nemesis early, and begins only at that time after the start of its
+    /// round.
     pub fn note_step(&mut self, position: usize) {
         let now_ms = self.history_ms();
         if let Some(round) = &mut self.open_round {
@@ -170,6 +186,8 @@ impl FaultJournal {
         self.end_round(None);
     }
 
+    /// Ends the open round, and with it the faults that are still held. `missed_position` is the
+    /// index of a step that did not do what it says, such as a wait that ran out of time.
     pub fn end_round(&mut self, missed_position: Option<usize>) {
         for id in self.held.clone() {
             self.note_release(id);
@@ -182,8 +200,8 @@ impl FaultJournal {
         }
     }
 
-    /// Adds a fault to the schedule, and returns its id. A *held* fault stays until a later step
-    /// heals it, and gets its length only then.
+    /// Adds a fault to the schedule, and returns its id. A held fault gets its length later, from
+    /// `note_release`.
     pub fn add(&mut self, fault: ScheduledFault, is_held: bool) -> u64 {
         let id = self.len() as u64;
         if is_held {
@@ -196,9 +214,10 @@ impl FaultJournal {
     /// Notes that the next fault is the schedule's `last`: the fault of `minority-down`.
     pub fn note_last(&mut self, last: LastFault) {
         self.schedule.last = Some(last);
-        self.last_id = Some(self.len());
+        self.minority_down_id = Some(self.len());
     }
 
+    /// Notes that a held fault ends now. Does nothing for any other fault.
     pub fn note_release(&mut self, id: u64) {
         let now = self.now();
         if self.held.remove(&id) {
@@ -207,12 +226,16 @@ impl FaultJournal {
         }
     }
 
+    /// Saves the schedule so far, at most once in `SAVE_INTERVAL`. Only a run that is recorded as
+    /// scripts saves it between rounds.
     pub fn save_if_due(&mut self, folder: &RunFolder) -> anyhow::Result<()> {
-        let is_due = self.saved.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        let is_due = self
+            .schedule_saved_at
+            .is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
         if !is_due || !self.plan.is_recorded_as_scripts() {
             return Ok(());
         }
-        self.saved = Some(Instant::now());
+        self.schedule_saved_at = Some(Instant::now());
         folder.save_schedule(&self.plan, &self.schedule)
     }
 
@@ -225,26 +248,28 @@ impl FaultJournal {
         // The fault of `minority-down` is now both in `faults` and in `last`, but a schedule must
         // list it only once. If it came at the end, remove it from `faults`. Otherwise that would
         // shift the ids of later faults, so clear `last` instead.
-        match self.last_id {
+        match self.minority_down_id {
             Some(id) if id + 1 < self.len() => self.schedule.last = None,
             Some(id) => self.schedule.faults.truncate(id),
             None => {}
         }
 
-        // If the load ended at once, save the faults that it would have had.
+        // If the load ended before its first fault or script, save the faults that it would have
+        // had.
         let has_scripts = self.plan.faults.playlist.is_some() || !self.generated.is_empty();
         if self.schedule.faults.is_empty() && !has_scripts {
             self.schedule.faults = std::mem::take(&mut self.planned);
         }
 
-        // A default kind may have had nothing to hit in this system. A replay names its kinds, and
-        // would be unknown if one of them had no effect. So save the plan as if it had `--faults
-        // all` (`has_all_kinds`), which demands an effect from only one kind.
+        // Some default kinds of fault are optional, because a correct system may give them nothing
+        // to hit: perhaps no node reads its clock. But a replay asks for its kinds by name, and its
+        // verdict would be unknown if one of them had no effect. So save the plan as if it had
+        // `--faults all` (`has_all_kinds`), which demands an effect from only one kind.
         let reports = nemesis.reports();
-        let mut in_vain = self.schedule.kinds();
-        in_vain.retain(|kind| !reports.iter().any(|it| it.fault == *kind && it.effective));
+        let mut ineffective = self.schedule.kinds();
+        ineffective.retain(|kind| !reports.iter().any(|it| it.fault == *kind && it.effective));
         let faults = &mut self.plan.faults;
-        faults.has_all_kinds |= in_vain
+        faults.has_all_kinds |= ineffective
             .iter()
             .any(|kind| faults.is_optional(*kind, &self.plan.system.info));
 
@@ -262,7 +287,8 @@ impl FaultJournal {
             return self.plan.with_playlist(playlist, None);
         }
 
-        // Let clients continue briefly after the last fault, as they did in this run.
+        // If generated faults went on beyond the planned length of the load, lengthen it, so that
+        // the clients of a replay continue for a second or two after the last one.
         let mut plan = self.plan.clone();
         let end = self.schedule.end();
         if end > plan.time.length.0 && plan.faults.is_drawn() {
@@ -271,6 +297,7 @@ impl FaultJournal {
         plan
     }
 
+    /// Returns the current time of the history.
     fn history_ms(&self) -> u64 {
         self.history_began.elapsed().as_millis() as u64
     }

@@ -8,7 +8,8 @@
 //! until its number of `rounds` have counted. A script is *given up* in these cases:
 //!
 //! - Its rounds have missed too often: five times, plus two for each round that counted.
-//! - A round has missed after commands that may have changed the nodes, so it cannot be repeated.
+//! - A round has missed after commands that may have changed the nodes. In a second round, an
+//!   `expect` step could then fail without any bug.
 //! - The time ran out at an `expect` step, which waits for a command to print a given output.
 //!
 //! In the end, `describe_untested` says if the run has tested less than its scripts ask for. The
@@ -28,10 +29,11 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 
 /// The results of one script's rounds in all passes through the list.
 #[derive(Clone, Default)]
-struct ScriptProgress {
+struct ScriptResults {
+    /// The number of rounds, whether they counted or missed.
     played: usize,
-    /// The number of rounds that counted, because they reached all their steps.
-    met: u64,
+    /// The number of rounds that counted.
+    counted: u64,
     last_miss: Option<MissedStep>,
     is_given_up: bool,
 }
@@ -41,10 +43,12 @@ pub struct ListedScripts<'a> {
     plan: &'a Plan,
     run: &'a RunState,
     began: Instant,
-    progress: Vec<ScriptProgress>,
-    /// The index of the current script. `count` has its rounds in this pass.
+    /// The results of each script, in the order of the playlist.
+    results: Vec<ScriptResults>,
+    /// The index of the current script.
     index: usize,
-    count: RoundCount,
+    /// The rounds of the current script in this pass.
+    this_pass: RoundCount,
     finished_passes: u32,
 }
 
@@ -55,9 +59,9 @@ impl<'a> ListedScripts<'a> {
             plan,
             run,
             began: Instant::now(),
-            progress: vec![ScriptProgress::default(); playlist.scripts.len()],
+            results: vec![ScriptResults::default(); playlist.scripts.len()],
             index: 0,
-            count: RoundCount::default(),
+            this_pass: RoundCount::default(),
             finished_passes: 0,
         }
     }
@@ -66,7 +70,12 @@ impl<'a> ListedScripts<'a> {
         &self.playlist.scripts[self.index]
     }
 
-    /// Returns the reason why the scripts count as untested, although no round has failed.
+    /// Returns the reason why the run has tested less than its scripts ask for, if it has. The
+    /// first of these applies:
+    ///
+    /// 1. A script was given up, or none of its rounds counted.
+    /// 2. No fault took effect, or a script had too few rounds.
+    /// 3. Every round of a script skipped the same fault.
     pub fn describe_untested(
         &self,
         faults: &[FaultReport],
@@ -77,7 +86,7 @@ impl<'a> ListedScripts<'a> {
         if self.plan.series.is_steered() {
             return None;
         }
-        describe_unreached(&self.playlist.scripts, &self.progress)
+        describe_unreached(&self.playlist.scripts, &self.results)
             .or_else(|| self.describe_too_little(faults))
             .or_else(|| describe_skipped(&self.playlist.scripts, rounds))
     }
@@ -85,33 +94,33 @@ impl<'a> ListedScripts<'a> {
     /// Describes a run that tested too little: optional faults may all have been skipped, and
     /// `--time` may have left out rounds that a script needs.
     fn describe_too_little(&self, faults: &[FaultReport]) -> Option<String> {
-        // A clock jump counts even if no node read the clock, because that shows that the system
+        // A clock jump is enough even if no node read the clock, because that shows that the system
         // does not depend on it.
-        let has_counted = faults.iter().any(|it| {
+        let has_tested_a_fault = faults.iter().any(|it| {
             it.effective || (it.fault, it.outcome) == (FaultKind::Clock, Outcome::Installed)
         });
-        if !faults.is_empty() && !has_counted {
+        if !faults.is_empty() && !has_tested_a_fault {
             return Some("no fault of the scenarios took effect".to_owned());
         }
 
-        let mut all = self.playlist.scripts.iter().zip(&self.progress);
+        let mut all = self.playlist.scripts.iter().zip(&self.results);
         let (script, results) =
-            all.find(|(it, results)| !it.is_optional && results.met < it.rounds.into())?;
-        let (name, met, rounds) = (&script.name, results.met, script.rounds);
+            all.find(|(it, results)| !it.is_optional && results.counted < it.rounds.into())?;
+        let (name, counted, rounds) = (&script.name, results.counted, script.rounds);
         Some(format!(
-            "{name} had only {met} of its {rounds} rounds; raise --time, or leave it out"
+            "{name} had only {counted} of its {rounds} rounds; raise --time, or leave it out"
         ))
     }
 
     fn is_over(&self) -> bool {
         // A script with `fresh = true` needs new nodes for each round, so a run has only one.
         if self.current().is_fresh {
-            return self.progress[self.index].played > 0;
+            return self.results[self.index].played > 0;
         }
 
         let time = self.plan.time;
         // After a script has been given up, finish this pass but begin no other.
-        let ends_after_giving_up = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
+        let ends_after_giving_up = self.index == 0 && self.results.iter().any(|it| it.is_given_up);
         if ends_after_giving_up {
             return true;
         }
@@ -119,20 +128,21 @@ impl<'a> ListedScripts<'a> {
         let has_fixed_time = !time.can_grow;
         if has_fixed_time {
             // Play at least one round, however short `--time` is.
-            let has_begun = self.progress[0].played > 0;
+            let has_begun = self.results[0].played > 0;
             return has_begun && self.began.elapsed() >= time.length.0;
         }
 
         // Without `--time`, the number of passes decides. A soak may also limit the time of this
-        // run, unless the scripts are its own.
+        // run (`most`). That limit does not apply to scripts that the soak has written itself.
         let is_past_soak_limit =
             self.began.elapsed() >= time.most && !self.plan.series.is_steered();
         is_past_soak_limit || self.finished_passes >= self.playlist.repeat.max(1)
     }
 
+    /// Moves on to the next script, or from the last one to the next pass.
     fn advance(&mut self) {
-        self.count = RoundCount::default();
-        self.index = (self.index + 1) % self.progress.len();
+        self.this_pass = RoundCount::default();
+        self.index = (self.index + 1) % self.results.len();
         self.finished_passes += u32::from(self.index == 0);
     }
 }
@@ -144,13 +154,13 @@ impl<S> Supply<S> for ListedScripts<'_> {
         }
 
         // A step may leave the choice of its node to the run, as in `kill any`. `turn` decides that
-        // choice, and usually advances with each round. Damage to files may persist, so damaging
-        // further nodes could exceed the contract. With such a script, only rounds that did not
-        // count advance the turn.
-        let results = &self.progress[self.index];
+        // choice, and usually advances with each round, so that all nodes are hit. But damage to
+        // files may persist, and damaging a second node could then exceed the contract. So a script
+        // that corrupts files stays with its node, and moves on only after a round that missed.
+        let results = &self.results[self.index];
         let mut turn = results.played;
         if self.current().corrupts_files() {
-            turn -= results.met as usize;
+            turn -= results.counted as usize;
         }
         Some(Round {
             script: self.current().clone(),
@@ -165,13 +175,13 @@ impl<S> Supply<S> for ListedScripts<'_> {
 
     fn note_result(&mut self, _: &mut S, result: RoundResult) {
         let script = self.current();
-        self.count.add(script, result.is_ok());
+        self.this_pass.add(script, result.is_ok());
 
-        let results = &mut self.progress[self.index];
+        let results = &mut self.results[self.index];
         results.played += 1;
-        results.is_given_up = self.count.has_given_up();
+        results.is_given_up = self.this_pass.has_given_up();
         match result {
-            Ok(()) => results.met += 1,
+            Ok(()) => results.counted += 1,
             Err(mut missed) => {
                 let (step, why) = (describe_step(script, missed.position), missed.miss.reason());
                 self.run
@@ -187,14 +197,14 @@ impl<S> Supply<S> for ListedScripts<'_> {
                     results.is_given_up = true;
                 }
                 // If the time ran out at an `expect`, its command printed the wrong output until
-                // then.
+                // then. Earlier rounds that counted must not hide that.
                 results.is_given_up |=
                     missed.miss == Miss::NoTime && script.steps[missed.position].is_expectation();
                 results.last_miss = Some(missed);
             }
         }
 
-        if results.is_given_up || !self.count.needs_more(script) {
+        if results.is_given_up || !self.this_pass.needs_more(script) {
             self.advance();
         }
     }
@@ -204,26 +214,27 @@ impl<S> Supply<S> for ListedScripts<'_> {
     }
 }
 
-/// Returns the reason why the run has not tested what its scripts say. If all scripts are optional,
-/// at least one must count.
-fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option<String> {
-    let is_any_met = progress.iter().any(|it| it.met > 0);
-    let mut all = scripts.iter().zip(progress);
+/// Describes the first script that was given up, or had no round that counted, by the step that it
+/// last missed. An optional script needs no such round, as long as some other script had one.
+fn describe_unreached(scripts: &[Script], all_results: &[ScriptResults]) -> Option<String> {
+    let has_any_counted = all_results.iter().any(|it| it.counted > 0);
+    let mut all = scripts.iter().zip(all_results);
     let (script, results) = all.find(|(script, results)| {
-        let may_be_unmet = script.is_optional && is_any_met;
-        results.is_given_up || (results.met == 0 && !may_be_unmet)
+        let is_excused = script.is_optional && has_any_counted;
+        results.is_given_up || (results.counted == 0 && !is_excused)
     })?;
 
+    // A script without any miss was never played, for lack of time.
     let MissedStep { position, miss } = results.last_miss.clone().unwrap_or(MissedStep {
         position: 0,
         miss: Miss::NoTime,
     });
     let (step, why) = (describe_step(script, position), miss.reason());
-    Some(match results.met {
+    Some(match results.counted {
         0 => format!("never reached {step}: {why}"),
-        met => {
+        counted => {
             let played = plural(results.played as u64, "round");
-            format!("reached {step} in only {met} of {played}: {why}")
+            format!("reached {step} in only {counted} of {played}: {why}")
         }
     })
 }
@@ -234,13 +245,14 @@ fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option
 fn describe_skipped(scripts: &[Script], rounds: &[RoundReport]) -> Option<String> {
     let mut needed = (1..).zip(scripts).filter(|(_, it)| !it.is_optional);
     needed.find_map(|(number, script)| {
-        let results = Vec::from_iter(
+        let counted_rounds = Vec::from_iter(
             rounds
                 .iter()
                 .filter(|it| it.script == number && it.is_met()),
         );
-        let is_skipped = |position: &usize| results.iter().all(|it| it.steps[*position].skipped);
-        let position = (0..results.first()?.steps.len()).find(is_skipped)?;
+        let is_skipped =
+            |position: &usize| counted_rounds.iter().all(|it| it.steps[*position].skipped);
+        let position = (0..counted_rounds.first()?.steps.len()).find(is_skipped)?;
 
         let step = describe_step(script, position);
         Some(format!(

@@ -1,9 +1,12 @@
 //! Supplies extra scripts at the end of a load with random faults, if those faults have tested too
-//! little. The load has two *goals*: the kinds of fault that the run needs must take effect, and an
-//! operation must succeed under a fault. Otherwise the verdict is unknown.
+//! little. The verdict is unknown if the load ends with one of these *lacks*:
 //!
-//! Each extra script has two steps: inject one of the run's faults again, and hold it until the
-//! goal is reached. The `LiveStage` plays it on the cluster.
+//! - A kind of fault that the run needs has never taken effect.
+//! - No operation has succeeded under any fault.
+//!
+//! A fault may simply have been too short. So each extra script injects one of the run's faults
+//! again, and holds it with the step `await effect` or `await success`. The `LiveStage`, which is
+//! the running cluster with its load, plays the script.
 
 use std::collections::BTreeMap;
 
@@ -17,30 +20,33 @@ use tribunal_scripts::scenarios::{RANDOM, generated_step};
 use super::LiveStage;
 use crate::rounds::{Round, Supply, Timing};
 
-/// The time limit for the goal. It outlasts an election on a busy host, and the timeout of an
-/// operation.
-const GOAL_WITHIN: &str = "8s";
+/// The time limit of the `await` step. It outlasts an election on a busy host, and the timeout of
+/// an operation.
+const AWAIT_WITHIN: &str = "8s";
 
-/// The number of faults tried for each goal. Under one fault, the system may have no way to serve.
+/// The number of faults tried for each lack. One is not enough, because the system may have no way
+/// to serve under that particular fault.
 const TRIES: usize = 2;
 
-/// Repeats faults that were too short for their goal or were never injected, and holds each until
-/// the goal is reached.
+/// The supply of the extra scripts.
 #[derive(Default)]
 pub struct MakeUpScripts {
+    /// The number of scripts so far for each lack.
     tries: BTreeMap<Lack, usize>,
 }
 
-/// A goal that the load has not reached: an effect of a kind of fault, or a success under any
-/// fault.
+/// Something that the verdict needs, and that the load has not had yet.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lack {
+    /// A fault of this kind that takes effect.
     Effect(FaultKind),
+    /// An operation that succeeds under any fault.
     Success,
 }
 
 impl MakeUpScripts {
-    /// Returns a goal that is not reached and has tries left, with the fault to try for it.
+    /// Returns a lack that the load still has and that has tries left, with the fault to try for
+    /// it.
     fn find_lack(&self, stage: &LiveStage<'_>) -> Option<(Lack, ScheduledFault)> {
         // More time is useless if a node has crashed, or if the rate is too low for another
         // operation.
@@ -56,8 +62,10 @@ impl MakeUpScripts {
         lacks.find_map(|lack| {
             let fault = match (lack, self.tries.get(&lack).copied().unwrap_or(0)) {
                 (_, TRIES..) => None,
-                (Lack::Effect(kind), turn) => stage.fault_without_effect(kind, turn),
-                (Lack::Success, turn) => stage.fault_without_success(turn),
+                (Lack::Effect(kind), earlier_tries) => {
+                    stage.fault_without_effect(kind, earlier_tries)
+                }
+                (Lack::Success, earlier_tries) => stage.fault_without_success(earlier_tries),
             };
             Some((lack, fault?))
         })
@@ -82,7 +90,7 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
         // Drop the trigger point and its conditions, `since` and `file`, so that the fault begins
         // at once.
         (fault.after, fault.since, fault.file) = (None, None, None);
-        let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
+        let wait = generated_step(&format!("await {condition} --within {AWAIT_WITHIN}"));
         let steps = vec![FaultStep::held(&fault).into(), wait];
         // The round is reported under the scenario `random`.
         Some(Round::new(Script::drawn(RANDOM, steps), Timing::Now))
@@ -94,9 +102,19 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
 }
 
 impl LiveStage<'_> {
-    /// Returns a fault of a kind without effect: one that was never injected, or that hit an edge
-    /// (the connections from one service to another) while its caller was idle.
-    fn fault_without_effect(&self, kind: FaultKind, turn: usize) -> Option<ScheduledFault> {
+    /// Returns a fault of this kind to inject, if none has taken effect yet. Two cases get a try:
+    ///
+    /// - The fault is on an *edge*, which is the connections from one service to another. The
+    ///   caller may have been idle, so the fault may take effect if it is held for longer.
+    /// - The user named the kind, and it was never injected. The verdict does not need that of a
+    ///   default kind, nor of every kind of `--faults all`.
+    ///
+    /// Each try takes the next such fault of the schedule.
+    fn fault_without_effect(
+        &self,
+        kind: FaultKind,
+        earlier_tries: usize,
+    ) -> Option<ScheduledFault> {
         let plan = self.load.plan;
         let mut reports = self.load.nemesis.reports();
         reports.retain(|report| report.fault == kind);
@@ -104,20 +122,20 @@ impl LiveStage<'_> {
             return None;
         }
 
-        let is_named = !plan.faults.is_default && !plan.faults.has_all_kinds;
+        let has_user_named_kinds = !plan.faults.is_default && !plan.faults.has_all_kinds;
         let mut faults = plan.load_schedule().ok()?.faults;
         faults.retain(|it| it.fault == kind);
-        // A fault on an edge may take effect if it is held for longer. Any other fault gets a try
-        // only if its kind was never injected, and the user named it. The verdict does not need a
-        // default kind that was never injected, nor every kind of `--faults all`.
-        let is_named_and_untried = is_named && reports.is_empty();
+        let is_named_and_untried = has_user_named_kinds && reports.is_empty();
         faults.retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named_and_untried);
-        faults.get(turn.checked_rem(faults.len())?).cloned()
+        // `checked_rem` gives `None` if no fault is left.
+        faults
+            .get(earlier_tries.checked_rem(faults.len())?)
+            .cloned()
     }
 
     /// Returns one of the faults under which an operation could have succeeded, if none succeeded
     /// under any fault.
-    fn fault_without_success(&self, turn: usize) -> Option<ScheduledFault> {
+    fn fault_without_success(&self, earlier_tries: usize) -> Option<ScheduledFault> {
         let (system, reports) = (&self.load.plan.system, self.load.nemesis.reports());
         let untested: Vec<&FaultReport> = match self.load.tests {
             // The user's tests are the only clients, so one of them must have a result under a
@@ -128,7 +146,7 @@ impl LiveStage<'_> {
             // `exposure` records which operations of the workload met which faults.
             _ => untested::untested_faults(system, &self.load.run().exposure(), &reports),
         };
-        let report = untested.get(turn.checked_rem(untested.len())?)?;
+        let report = untested.get(earlier_tries.checked_rem(untested.len())?)?;
         self.journal
             .schedule
             .faults

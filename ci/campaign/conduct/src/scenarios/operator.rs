@@ -24,26 +24,30 @@ use super::log_watch::LogWatch;
 use super::step_process::StepProcess;
 use crate::overtime::RunningLoad;
 
-/// The fault id for an operator's steps. No real fault gets it. The recovery rule demands that the
-/// system serves only while no fault is open, so these steps pose as a fault.
+/// The fault id for an operator's steps. No real fault gets it. The *recovery rule* demands that
+/// the system serves whenever no fault is active. An operator may stop the service on purpose, so
+/// these steps pose as a fault.
 const INTERVENTION: u64 = u64::MAX;
 
+/// The `Operator` of a run. `end_round` resets the parts that belong to one round.
 pub struct LiveOperator<'a> {
     /// Has the run's options (`plan`), its cluster (`live`), and the state of its clients
     /// (`run()`).
     load: RunningLoad<'a>,
-    /// The number of rounds with commands so far.
+    /// The number of finished rounds that had commands. It numbers the commands' log files.
     rounds: usize,
-    /// The index of the current step in its script.
+    /// The index of the current step in its script, from 0. Reports count steps from 1.
     pub position: usize,
     /// The commands of this round. Their ids are their indices.
     reports: Vec<CommandReport>,
+    /// The commands that have begun and not ended, by id. If one could not be spawned, the error
+    /// waits here until `end_command` reports it.
     running: BTreeMap<usize, (CommandStep, Result<StepProcess, String>)>,
     logs: LogWatch,
     /// The settings that each node has received from a `start`.
     settings: BTreeMap<Node, Settings>,
-    /// The late nodes that have started, until they are seen ready or meet a fault. A node is
-    /// *late* if its script lists it under `down`, so that only a `start` step starts it.
+    /// The late nodes that are in their first start; see `end_first_start`. A node is *late* if its
+    /// script lists it under `down`, so that only a `start` step starts it.
     newcomers: BTreeSet<Node>,
     /// The time of the history at which this round first changed something.
     intervened: Option<Duration>,
@@ -97,7 +101,8 @@ impl<'a> LiveOperator<'a> {
     }
 
     /// Switches a late node to its command for restarts. Its first command may join the cluster,
-    /// which a restart must not do again.
+    /// which a restart must not do again. This is called once the node is ready, or before a fault
+    /// can hit it. Other nodes are ignored.
     pub fn end_first_start(&mut self, node: Node) {
         if self.newcomers.remove(&node)
             && let Err(why) = self.load.live.use_restart_command(self.node_plan(node))
@@ -109,11 +114,15 @@ impl<'a> LiveOperator<'a> {
         }
     }
 
-    /// Suspends the recovery rule until the round's end, because a command may stop the service on
-    /// purpose.
+    /// Suspends the recovery rule until the round's end; see `INTERVENTION`.
     fn intervene(&mut self) {
         self.intervened.get_or_insert(self.load.run().now());
         self.load.run().recovery().note_fault(INTERVENTION);
+    }
+
+    /// Converts a past instant to the time of the history.
+    fn history_time(&self, instant: tokio::time::Instant) -> Duration {
+        self.load.run().now().saturating_sub(instant.elapsed())
     }
 
     /// Returns the addresses and the data folder of a node.
@@ -136,11 +145,9 @@ impl<'a> LiveOperator<'a> {
     /// Adds a report for a command, and returns its id. A retry of a command keeps its id.
     fn add_report(&mut self, node: Node, command: &CommandStep) -> usize {
         let (step, node) = (self.position + 1, node_name(node));
-        if self
-            .reports
-            .last()
-            .is_none_or(|last| (last.step, &last.span.node) != (step, &node))
-        {
+        let last = self.reports.last();
+        let is_retry = last.is_some_and(|last| last.step == step && last.span.node == node);
+        if !is_retry {
             let now_ms = self.load.run().now().as_millis() as u64;
             self.reports.push(CommandReport {
                 step,
@@ -158,6 +165,8 @@ impl<'a> LiveOperator<'a> {
         self.reports.len() - 1
     }
 
+    /// Starts the command of a step for a node, and adds its command line to the report `id`. An
+    /// error continues the words "its command", as in "does not exist".
     async fn spawn(
         &mut self,
         id: usize,
@@ -205,6 +214,8 @@ impl<'a> LiveOperator<'a> {
         Ok(StepProcess::spawn(command).await)
     }
 
+    /// Waits for a command for at most `limit`, and completes its report. Errors are as for
+    /// `spawn`.
     async fn await_outcome(
         &mut self,
         id: usize,
@@ -213,13 +224,9 @@ impl<'a> LiveOperator<'a> {
         let (step, process) = self.running.remove(&id).expect("each command ends once");
         let (outcome, ended) = process?.end(limit, step.expectation.as_ref()).await?;
 
+        let until_ms = self.history_time(ended).as_millis() as u64;
         let span = &mut self.reports[id].span;
-        span.until_ms = self
-            .load
-            .run()
-            .now()
-            .saturating_sub(ended.elapsed())
-            .as_millis() as u64;
+        span.until_ms = until_ms;
         // A background command that had to be stopped has not failed.
         let was_stopped = step.is_background && outcome.end == CommandEnd::Stopped;
         span.ok = outcome.satisfies(&step) || was_stopped;
@@ -254,11 +261,7 @@ impl Operator for LiveOperator<'_> {
     }
 
     fn note_unmet(&mut self, unmet: UnmetExpectation) {
-        let at = self
-            .load
-            .run()
-            .now()
-            .saturating_sub(unmet.time.end.elapsed());
+        let at = self.history_time(unmet.time.end);
         self.unmet = Some((at, unmet));
         self.load
             .run()

@@ -7,7 +7,8 @@
 //! `Miss::Goal`, the step should have worked, and the report says "not reached". With
 //! `Miss::NotApplicable`, the run gave it nothing to hit, and the report says "not tried".
 //!
-//! A fault either has a length, or is *held* until a later step releases it.
+//! `start` begins a fault at once. That fault either has a length, or is *held* until a later step
+//! releases it. `start_timed` takes faults that have their own times within the round.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -36,7 +37,9 @@ const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 impl LiveStage<'_> {
     /// Switches the late nodes that a fault may hit to their restart command. A *late* node stays
-    /// down until a `start` step, and its first start may use another command than later ones.
+    /// down until a `start` step. Its first command may join the cluster, which a restart after
+    /// this fault must not do again. The `operator`, which runs such steps, ignores all other
+    /// nodes.
     fn end_first_starts(&mut self, fault: &ScheduledFault) {
         let nodes = match &fault.targets {
             Targets::Nodes(nodes) => nodes.clone(),
@@ -164,8 +167,9 @@ impl Stage for LiveStage<'_> {
             fault.lasts = HeldFault::ENDLESS;
             usual_wait = HeldFault::TARGET_TIMEOUT;
         }
-        // Ignore `within` for a fault that may be skipped, because the player has already waited
-        // that long.
+        // `--within` has two meanings. With a trigger point, it limits the wait for that point.
+        // Without one, the player has already waited that long for the fault's nodes to be free,
+        // and would have skipped the fault otherwise. The nemesis must not wait that long again.
         let within = step.within.filter(|_| !step.may_be_skipped());
         let wait = within.unwrap_or(usual_wait);
         let handle = self.load.nemesis.begin(fault, id, wait);
@@ -175,13 +179,14 @@ impl Stage for LiveStage<'_> {
 
     fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64> {
         let plan = self.load.plan;
-        let (first, now) = (self.journal.len(), self.journal.now());
+        // A fault's id is its position in the journal.
+        let (first_id, now) = (self.journal.len(), self.journal.now());
         let mut last_end = now;
         for mut fault in faults {
             self.end_first_starts(&fault);
             fault.at += self.round_began;
-            // A fault whose time has passed begins at once. If rounds wait for the system, as in a
-            // run that is recorded as scripts, record the fault with its real time.
+            // The nemesis begins a fault at once if its time has passed. If the run saves its
+            // faults as scripts for a replay, record that real time.
             if plan.is_recorded_as_scripts() {
                 fault.at = fault.at.max(now);
             }
@@ -202,8 +207,8 @@ impl Stage for LiveStage<'_> {
             window = FaultWindow { quiet, end };
         }
 
-        let (schedule, part) = (&self.journal.schedule, first..self.journal.len());
-        let ids = first as u64..part.end as u64;
+        let (schedule, part) = (&self.journal.schedule, first_id..self.journal.len());
+        let ids = first_id as u64..part.end as u64;
         let handles = self.load.nemesis.begin_part(schedule, part, now, window);
         self.round_faults.extend(ids.clone().zip(handles));
         ids
@@ -297,26 +302,30 @@ impl Stage for LiveStage<'_> {
     }
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
-        // The other nodes must serve under this fault only if something says so. That may be the
-        // schedule, whose `last` is the fault of `minority-down`. It counts even beyond the
-        // contract, which the verdict allows for. A script from a file may have this step for
-        // another fault, so there the targets must match.
         let (plan, run) = (self.load.plan, self.load.run());
+
+        // The other nodes must serve under this fault in two cases:
+        //
+        // 1. It is the schedule's `last` fault, which the scenario `minority-down` injects. That
+        //    fault is tested even if it exceeds the contract, because the verdict later excuses
+        //    violations under such faults. A script from a file may have this step for another
+        //    fault, so there the targets must match.
+        // 2. The contract promises it.
         let is_this_fault =
             |last: &LastFault| plan.faults.playlist.is_none() || last.targets == fault.targets;
         let scheduled = self.journal.schedule.last.clone().filter(is_this_fault);
-        // Otherwise the contract must promise it.
-        let Some(last) = scheduled.or_else(|| plan.promised_survival(fault)) else {
+        let Some(to_survive) = scheduled.or_else(|| plan.promised_survival(fault)) else {
             return Err(Miss::NotApplicable("needs nodes that it can spare"));
         };
 
-        // With fewer clients than nodes, some nodes have none.
-        let mut asked = run.client_plans().iter().take(plan.load.concurrency.into());
-        if asked.all(|it| last.nodes().contains(&it.node)) {
+        // With fewer clients than nodes, the fault may hit all nodes that have a client. Nobody
+        // would then ask the survivors.
+        let mut with_client = run.client_plans().iter().take(plan.load.concurrency.into());
+        if with_client.all(|it| to_survive.nodes().contains(&it.node)) {
             return Err(Miss::NotApplicable("needs a higher --concurrency"));
         }
 
-        let loss = minority_loss::await_survivors(plan, run, last).await;
+        let loss = minority_loss::await_survivors(plan, run, to_survive).await;
         match self.survivors.insert(loss).missing.first() {
             Some(why) => Err(Miss::Goal(why.clone())),
             None => Ok(()),

@@ -37,6 +37,7 @@ const MISSED_FAILOVERS_MAX: usize = 3;
 /// Supplies all rounds of a load, from one source after another.
 pub struct LoadSupply<'a> {
     sources: VecDeque<Source<'a>>,
+    /// The number of the stage's `missed_failovers` for which a repetition has been queued.
     repeated_failovers: usize,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
@@ -65,14 +66,15 @@ pub fn calm_round(time: Duration, timing: Timing) -> Round {
 
 impl<'a> LoadSupply<'a> {
     pub fn new(stage: &LiveStage<'a>) -> LoadSupply<'a> {
+        // `planned` has the faults of the schedule, which was generated or read before the load.
         let (load, planned) = (stage.load, &stage.journal.planned);
         let (faults, has_jobs) = (&load.plan.faults, stage.layout.has_jobs);
         // A run that generates its faults has random ones, and usually Tribunal's scenarios too.
         let (generates_faults, generates_scenarios) = (faults.is_drawn(), faults.has_scripts());
         // True if the user's tests may fail under a fault, and must pass again after it.
-        let has_suite = load.tests.is_some_and(|it| it.shows_recovery_only());
+        let tests_must_recover = load.tests.is_some_and(|it| it.shows_recovery_only());
         // In a paced load, each fault waits until the system works again.
-        let is_paced = load.plan.is_paced() || has_jobs || has_suite;
+        let is_paced = load.plan.is_paced() || has_jobs || tests_must_recover;
 
         let mut sources = VecDeque::new();
         if is_paced {
@@ -91,9 +93,11 @@ impl<'a> LoadSupply<'a> {
         });
 
         // With the workload `jobs`, no request may follow the last fault. It could wake up a job
-        // queue that has lost its last jobs, and hide the loss.
+        // queue that has lost its last jobs, and hide the loss. Generated scenarios bring their own
+        // last fault, below. Without them, the load must end with the last fault of the schedule.
         let ends_with_fault = has_jobs && !generates_scenarios && !planned.is_empty();
         if is_paced && !ends_with_fault {
+            // This round has no length of its own, and lasts until the planned time is over.
             sources.push_back(Source::Calm(Some(calm_round(
                 Duration::ZERO,
                 Timing::RestOfLoad,
@@ -196,12 +200,12 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
         if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
             self.repeated_failovers += 1;
 
-            // Usually that round is the last. If the other nodes do not serve, that is a violation.
-            // If they do, the first miss still makes the verdict unknown. Only the scripts of a
-            // file continue, because a later round may still fail.
-            if stage.load.plan.faults.playlist.is_none()
-                || self.repeated_failovers >= MISSED_FAILOVERS_MAX
-            {
+            // Usually nothing follows that round, because the run cannot be valid any more. If the
+            // other nodes again do not serve, that is a violation. If they do, the first miss still
+            // makes the verdict unknown. Only the scripts of a campaign file continue, because a
+            // later round may still show a violation.
+            let has_scripts_of_file = stage.load.plan.faults.playlist.is_some();
+            if !has_scripts_of_file || self.repeated_failovers >= MISSED_FAILOVERS_MAX {
                 self.sources.clear();
             }
             self.sources

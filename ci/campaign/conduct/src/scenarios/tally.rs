@@ -5,6 +5,9 @@
 //! Otherwise it has a `Miss`. A scenario counts only for the service that it hit, so each service
 //! has its own tally.
 //!
+//! A crash and a failover are *essential*: a default run that misses one has tested too little
+//! (`find_missed_essentials`).
+//!
 //! Without a `leader` probe, `failover` hits the nodes in turn, and the leader must be inferred:
 //!
 //! - If no write stalls, the node may have been a follower. Such turns count as one failover once
@@ -25,8 +28,8 @@ use tribunal_scripts::scenarios::{
 
 const ENDED_EARLY: &str = "the run ended early";
 
-/// The turns by scenario, and then by the position of a service. A scenario that hits the whole
-/// system has no position.
+/// The turns by scenario, and then by the position of a service in the `Layout`, which lists the
+/// system's services. A scenario that hits the whole system has no position.
 #[derive(Default)]
 pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 
@@ -35,8 +38,9 @@ pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 pub struct Turns {
     /// Set for a crash and a failover, which every service must have.
     essential: Option<Essential>,
+    /// The number of turns that reached the goal.
     reached: u64,
-    /// The number of nodes that were away without any stall, until every node has had its turn.
+    /// The number of failover turns without a stall that have not been counted in `reached` yet.
     unnoticed: usize,
     /// The reason of the first miss in a turn that must have hit the leader.
     miss_at_leader: Option<String>,
@@ -105,12 +109,12 @@ impl Turns {
             Some(Essential::Crash) => {
                 // A service that neither clients nor other services call may have ended for good,
                 // as a job does. It need not be crashed.
-                let is_asked = service.has_clients || !service.callers.is_empty();
-                // A crash counts only if it met a write, and a turn that met none records no miss.
-                // That is no fault of a service that may have no part in writes. The service with
-                // the clients of a workload is sure to have one, so it needs a turn that counted.
+                let is_called = service.has_clients || !service.callers.is_empty();
+                // A crash reaches its goal only if a write was under way. A turn without a write is
+                // no miss either, because the service may have no part in writes. But the service
+                // that the workload's clients use does have one, so some turn must reach the goal.
                 let lacks_writes = service.has_clients && layout.has_workload && self.times() == 0;
-                (self.is_missed() && is_asked) || lacks_writes
+                (self.is_missed() && is_called) || lacks_writes
             }
             Some(Essential::Failover) => self.is_missed() && plan.promises_failover_of(service),
             None => false,
@@ -144,6 +148,7 @@ impl ScenarioTally {
         self.turns(scenario, None).add(result);
     }
 
+    /// Returns the tally to which a turn of this scenario at this service belongs.
     pub fn at(&mut self, scenario: &Scenario, service: usize) -> &mut Turns {
         let service = if scenario.is_of_all_services {
             None
@@ -202,7 +207,8 @@ impl ScenarioTally {
             return Vec::new();
         }
 
-        // A soak may give this run little but the walk, and leave the rest to its other runs.
+        // A soak may limit this run mostly to the scenario `walk`, and leave the other scenarios to
+        // its other runs.
         // `OnlyRandom::Soak` is the text that says so.
         let (is_only_walk, left_to_other_runs) = (plan.faults.is_only_walk, OnlyRandom::Soak);
 
@@ -223,7 +229,8 @@ impl ScenarioTally {
             }
         }
 
-        // Among other scenarios, `random` has had turns like them. Alone, it is the whole load.
+        // Random faults are listed as the scenario `random`. In a run with scenarios, its turns
+        // have been counted already. In a run without, the whole load counts as its one turn.
         if is_only_walk {
             self.rule_out(RANDOM, left_to_other_runs);
         } else if !plan.faults.has_scripts() {
@@ -259,6 +266,7 @@ impl ScenarioTally {
         names.map(|name| self.report(name, &layout)).collect()
     }
 
+    /// Records why a scenario was not tried.
     fn rule_out(&mut self, scenario: &str, why: impl ToString) {
         self.turns(scenario, None).not_applicable = Some(why.to_string());
     }

@@ -14,8 +14,8 @@
 //! | `Closing` | the closing restarts | a little after `limit` |
 //! | `Last` | faults on a job queue, after which clients send nothing | any time |
 //!
-//! Without `--time`, the first two ranks are *guaranteed*: they are played however late it is. A
-//! soak can end that guarantee for `First`, with `most`.
+//! Without `--time`, the first two ranks are *guaranteed*: they are played however late it is. In
+//! a soak, `First` loses that guarantee once the soak has no more time for this run.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use tribunal_plan::Plan;
 use tribunal_scripts::scenarios::Rank;
 use tribunal_terminal::units::HumanTime;
 
-/// The longest first pass without `--time`. Only the turns that every run must have come later.
+/// The usual `limit` without `--time`.
 const FIRST_PASS_MAX: Duration = Duration::from_secs(100);
 
 /// The bounds on the time for one round of random faults, which is otherwise a tenth of the load.
@@ -48,9 +48,10 @@ pub struct TimeBudget {
     can_grow: bool,
     /// The time that a soak leaves to this run, or unlimited. After it, only the essential turns
     /// are guaranteed.
-    most: Duration,
+    time_in_soak: Duration,
     /// The rank of the current turn.
     rank: Rank,
+    /// The number of turns so far, and their total time. The mean predicts the next turns.
     turns: u32,
     time_of_turns: Duration,
 }
@@ -58,8 +59,8 @@ pub struct TimeBudget {
 impl TimeBudget {
     pub fn new(plan: &Plan, began: Instant) -> TimeBudget {
         let length = plan.time.length.0;
-        // A load that can grow gets 100 s or twice its length, whichever is longer. `most` caps
-        // that, but never below the length itself.
+        // A load that can grow gets 100 s or twice its length, whichever is longer. A soak's time
+        // for this run (`most`) caps that, but never below the length itself.
         let limit = if plan.time.can_grow {
             FIRST_PASS_MAX
                 .max(2 * length)
@@ -72,7 +73,7 @@ impl TimeBudget {
             length,
             limit,
             can_grow: plan.time.can_grow,
-            most: plan.time.most,
+            time_in_soak: plan.time.most,
             rank: Rank::Basic,
             turns: 0,
             time_of_turns: Duration::ZERO,
@@ -88,8 +89,7 @@ impl TimeBudget {
         self.end_of_waits().saturating_sub(self.began.elapsed())
     }
 
-    /// Returns the instant at which `time_for_waits` runs out. `None` for a turn that every run
-    /// must have.
+    /// Returns the instant at which `time_for_waits` runs out. `None` for a guaranteed turn.
     pub fn deadline(&self) -> Option<Instant> {
         // For a guaranteed turn, adding `Duration::MAX` overflows and gives `None`.
         Instant::now().checked_add(self.time_for_waits())
@@ -122,8 +122,11 @@ impl TimeBudget {
     }
 
     fn is_guaranteed(&self, rank: Rank) -> bool {
-        let is_in_time = rank == Rank::First && self.began.elapsed() < self.most;
-        self.can_grow && (rank == Rank::Essential || is_in_time)
+        match rank {
+            Rank::Essential => self.can_grow,
+            Rank::First => self.can_grow && self.began.elapsed() < self.time_in_soak,
+            _ => false,
+        }
     }
 
     pub fn add_turn(&mut self, time: Duration) {
@@ -137,11 +140,14 @@ impl TimeBudget {
         !self.time_left_for(rank).is_zero()
     }
 
-    /// Returns whether one more round of a walk may come ahead of the other scenarios. They keep
-    /// half of the time, and enough for the first turns that are still to come.
+    /// Returns whether one more round of the walk may come ahead of the other scenarios. The walk
+    /// has had the time `walked` so far, and may take up to half of `limit`. It must also leave
+    /// time for the `first_turns` of the scenarios that have not been played yet.
     pub fn has_room_for_walk(&self, walked: Duration, first_turns: usize) -> bool {
-        let needed = self.mean_turn() * (first_turns as u32 + 1);
-        walked + self.mean_turn() <= self.limit / 2 && needed <= self.time_left_for(Rank::Walk)
+        let is_within_half = walked + self.mean_turn() <= self.limit / 2;
+        let turns_with_this_round = first_turns as u32 + 1;
+        let needed = self.mean_turn() * turns_with_this_round;
+        is_within_half && needed <= self.time_left_for(Rank::Walk)
     }
 
     /// Begins the random faults of a pass. Returns their time, or `None` if too little is left.
@@ -164,6 +170,7 @@ impl TimeBudget {
         self.time_of_turns / self.turns.max(1)
     }
 
+    /// Returns the time in which a turn of this rank may still begin, by the table at the top.
     fn time_left_for(&self, rank: Rank) -> Duration {
         let reserve = self.reserve();
         let until = match rank {

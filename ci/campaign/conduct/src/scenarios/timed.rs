@@ -1,14 +1,17 @@
-//! Turns a schedule of timed faults into scripts, the lists of steps that rounds play. The schedule
-//! is cut into *parts*, and each part becomes the script of one round. The faults come either at
-//! the times written in the schedule, or at the pace of the system.
+//! Plays a *schedule*, a list of faults that each have a time, as the rounds of a run. The schedule
+//! comes from a file, or is generated at random. It is cut into *parts*, and each part becomes a
+//! *script*: the steps of one round. After each round, the run waits for the system to recover, and
+//! checks its data.
 //!
-//! At the system's pace, the later faults wait until the system works again. Otherwise a slow
-//! cluster would never serve, and a kill could cure a service that never recovers by itself.
+//! That wait takes time, and there are two ways to deal with it. `LoadSupply::new` chooses one.
 //!
-//! With written times, no fault may be late, but the recovery and the check after a round take
-//! time. So the schedule is cut only at a gap that is 5 s longer than the limit for a recovery. A
-//! fault that waits for a leader or an event may begin late, and reach into such a gap. A schedule
-//! with any such fault is therefore not cut at all.
+//! - **At the system's pace** (`LiveStage::pace`), the next part is postponed until the system
+//!   works again. Without that, a slow cluster would never get to serve. And the next kill could
+//!   restart a service that never recovers by itself, and so hide that bug.
+//! - **With written times** (`TimedScripts::as_written`), no fault may be late. So the schedule is
+//!   cut only at a gap that is long enough for a recovery and a check. A fault that waits for a
+//!   leader or an event may begin late, and reach into such a gap. A schedule with any such fault
+//!   is therefore not cut at all.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -24,37 +27,45 @@ use tribunal_scripts::timed::{script_of, split_at_gaps, split_at_heals, split_ev
 use super::LiveStage;
 use crate::rounds::{Round, Supply, Timing};
 
-/// The shortest calm before a round. Clients wait between two rounds, and are back at work after
-/// this time.
+/// The shortest time without faults before a round. Clients pause between two rounds, and need this
+/// long to get back to work.
 const CALM_MIN: Duration = Duration::from_millis(60);
 
 /// A time that is enough to read back and check a usual round.
 const CHECK_TIME: Duration = Duration::from_secs(5);
 
+/// The rounds of one schedule that have not been played yet.
 pub struct TimedScripts {
-    /// The remaining scripts. At the system's pace, each has the time of its first fault in the
-    /// schedule, and its steps count from there. With written times, each has `None`, and its steps
-    /// count from the start of the load.
-    parts: VecDeque<(Option<Duration>, Script)>,
-    /// The time of the last part in the schedule, and the instant at which it really began.
-    last_part: Option<(Duration, Instant)>,
+    parts: VecDeque<Part>,
+    /// At the system's pace: the time of the previous part in the schedule, and the instant at
+    /// which it really began. `None` until the first part begins.
+    previous_part: Option<(Duration, Instant)>,
+}
+
+/// The faults of one round.
+enum Part {
+    /// The times of the steps count from the start of the load.
+    AsWritten(Script),
+    /// The times of the steps count from the part's first fault, which the schedule has `at` this
+    /// time.
+    Paced { at: Duration, script: Script },
 }
 
 impl TimedScripts {
-    /// Keeps the faults at their written times. A round ends only where the schedule leaves the
-    /// system its whole `limit`, so that no fault is late.
-    pub fn as_written(faults: &[ScheduledFault], limit: Duration) -> TimedScripts {
-        let mut parts = split_at_gaps(faults, limit + CHECK_TIME);
+    /// Keeps the faults at their written times. `recovery_limit` is the time that the system may
+    /// take to work again after a round.
+    pub fn as_written(faults: &[ScheduledFault], recovery_limit: Duration) -> TimedScripts {
+        let mut parts = split_at_gaps(faults, recovery_limit + CHECK_TIME);
         // A schedule without faults still has one round.
         if parts.is_empty() {
             parts.push(0..0);
         }
         let parts = parts
             .into_iter()
-            .map(|part| (None, script_of(&faults[part], Duration::ZERO)));
+            .map(|part| Part::AsWritten(script_of(&faults[part], Duration::ZERO)));
         TimedScripts {
             parts: parts.collect(),
-            last_part: None,
+            previous_part: None,
         }
     }
 
@@ -62,11 +73,12 @@ impl TimedScripts {
     pub fn in_parts(faults: &[ScheduledFault], parts: Vec<Range<usize>>) -> TimedScripts {
         let parts = parts.into_iter().map(|part| {
             let at = faults[part.start].at;
-            (Some(at), script_of(&faults[part], at))
+            let script = script_of(&faults[part], at);
+            Part::Paced { at, script }
         });
         TimedScripts {
             parts: parts.collect(),
-            last_part: None,
+            previous_part: None,
         }
     }
 
@@ -74,9 +86,11 @@ impl TimedScripts {
     /// recover have used up the time of the load. The first part is always played.
     pub(super) async fn next_in_time(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         let plan = stage.load.plan;
-        let is_overdue =
-            plan.faults.is_drawn() && stage.budget.is_overdue_by(plan.deadlines.overtime());
-        if is_overdue && self.last_part.is_some() && !self.parts.is_empty() {
+        let are_faults_random = plan.faults.is_drawn();
+        let is_overdue = are_faults_random && stage.budget.is_overdue_by(plan.deadlines.overtime());
+        let has_played_a_part = self.previous_part.is_some();
+        if is_overdue && has_played_a_part && !self.parts.is_empty() {
+            // Record for the report that the random faults ran out of time.
             stage.tally.add(RANDOM, Err(Miss::NoTime));
             self.parts.clear();
         }
@@ -86,23 +100,26 @@ impl TimedScripts {
 
 impl<S> Supply<S> for TimedScripts {
     async fn next_round(&mut self, _: &mut S) -> Option<Round> {
-        let (at, script) = self.parts.pop_front()?;
-        let Some(at) = at else {
-            // The faults keep their written times. The last round lasts until the planned end of
-            // the load, so that clients continue after its faults.
-            let timing = if self.parts.is_empty() {
-                Timing::RestOfLoad
-            } else {
-                Timing::AsWritten
-            };
-            return Some(Round::new(script, timing));
+        let (at, script) = match self.parts.pop_front()? {
+            Part::Paced { at, script } => (at, script),
+            Part::AsWritten(script) => {
+                // The last round lasts until the planned end of the load, so that clients continue
+                // after its faults.
+                let timing = if self.parts.is_empty() {
+                    Timing::RestOfLoad
+                } else {
+                    Timing::AsWritten
+                };
+                return Some(Round::new(script, timing));
+            }
         };
 
+        // Keep the written distance to the previous part. If the system has taken longer than that
+        // to recover, begin after the shortest calm.
         let now = Instant::now();
-        let (last_at, last_began) = self.last_part.unwrap_or((Duration::ZERO, now));
-        // Keep the written distance to the previous part, but leave at least a short calm.
-        let due = (last_began + at.saturating_sub(last_at)).max(now + CALM_MIN);
-        self.last_part = Some((at, due));
+        let (previous_at, previous_began) = self.previous_part.unwrap_or((Duration::ZERO, now));
+        let due = (previous_began + at.saturating_sub(previous_at)).max(now + CALM_MIN);
+        self.previous_part = Some((at, due));
         Some(Round::new(script, Timing::At(due)))
     }
 

@@ -1,8 +1,12 @@
 //! Describes a system to the built-in scenarios, such as `failover` and `walk`.
 //!
-//! These scenarios have no fixed steps. They generate steps that fit the system, from a `Layout`:
-//! which services it has, which of them have a leader, and which faults their contracts allow. A
-//! plain cluster counts as one service. An *edge* is the connections from one service to another.
+//! These scenarios have no fixed steps. They generate steps that fit the system: `failover` can
+//! only disturb a leader in a service that has one, and only with a fault that the contract allows.
+//! This file collects such facts from the `Plan`, the resolved options of a run, into a `Layout`.
+//!
+//! A layout lists the services, where a plain cluster counts as one. It also lists the *edges* that
+//! faults can hit. An edge is all connections to one service, from another service or from the
+//! clients. A web application may have the edges clients → app and app → db.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
@@ -22,25 +26,26 @@ impl Plan {
     pub fn can_walk(&self) -> bool {
         let layout = self.layout();
         let mut scenarios = SCRIPTED.iter();
-        // `attempts` lists the places where a scenario can be played, and fails if there are none.
+        // `attempts` lists the ways to play a scenario on this layout, such as one walk for each
+        // service. It fails if there are none.
         scenarios.any(|it| it.name == WALK && (it.attempts)(&layout).is_ok())
     }
 
     pub fn layout(&self) -> Layout {
-        // The edges over which connections were seen while the system started.
-        let observed = self.observed_edges();
+        // The pairs of services in which one connected to the other while the system started.
+        let observed_edges = self.observed_edges();
         // Each service, with a plan for a system of only that service.
         let all = self.system.services_alone();
         let services = all
             .iter()
-            .map(|(service, alone)| service_layout(self, service, alone, &observed));
+            .map(|(service, alone)| service_layout(self, service, alone, &observed_edges));
         let services: Vec<ServiceLayout> = services.collect();
 
-        // Contention needs clients that may exceed their rate, and a workload with keys to race
-        // for.
+        // For contention, extra clients race for the same keys. They must be allowed to exceed the
+        // run's rate, and the workload must have such keys (`has_contests`).
         let can_exceed_rate = self.faults.has_bursts;
-        // `--net auto` means the virtual network if this process is inside the run's own network
-        // namespace.
+        // `Switch` is the virtual network. A run that uses it executes inside network namespaces of
+        // its own, so `is_inside` shows whether `--net auto` has chosen it.
         let has_virtual_network = match self.system.net {
             NetKind::Switch => true,
             NetKind::Auto => is_inside(),
@@ -71,12 +76,13 @@ fn service_layout(
     plan: &Plan,
     service: &StackService,
     alone: &SystemPlan,
-    edges: &[ServiceEdge],
+    observed_edges: &[ServiceEdge],
 ) -> ServiceLayout {
     let nodes: Vec<Node> = service.nodes().collect();
-    // `budget` has the contract's limit for each kind of fault, as a number of nodes. Usually the
-    // nodes under any fault count against that limit. For the kinds in `by_themselves`, only nodes
-    // under the same kind do. `--beyond-contract` lifts all limits.
+    // `budget` has the contract's limit for each kind of fault, as a number of nodes. Say that it
+    // is one node for pauses. Usually no node may then be paused while another is killed, because
+    // all nodes that are away count. If pauses are in `by_themselves`, only paused nodes count.
+    // `--beyond-contract` lifts all limits.
     let (budget, by_themselves) = if plan.faults.is_beyond_contract {
         (Budget::default(), Vec::new())
     } else {
@@ -86,19 +92,21 @@ fn service_layout(
     kinds.retain(|kind| budget.of(*kind) > 0);
 
     let leader = plan.leader_of(nodes[0]);
-    let has_own_links = plan
+    let do_nodes_connect = plan
         .faults
         .observed
         .iter()
         .any(|it| it.has_calls_within(service));
     // Among several services or containers, the nodes of a service may be independent copies, as of
     // a web server. They are a cluster only if they have a leader or talk to each other.
-    let works_together = !plan.system.info.is_composed() || leader.is_some() || has_own_links;
-    let incoming = edges.iter().filter(|edge| edge.callee == service.name);
+    let works_together = !plan.system.info.is_composed() || leader.is_some() || do_nodes_connect;
+    let incoming = observed_edges
+        .iter()
+        .filter(|edge| edge.callee == service.name);
 
-    // Two-phase commit keeps each key on only one node. Of the main built-in protocols (Paxos,
-    // Raft, Zab and two-phase commit), it is the one without a leader. For other systems, this is
-    // not known.
+    // Only two-phase commit is known to keep each key on a single node. The condition recognises
+    // it: the main built-in protocols are Paxos, Raft, Zab and two-phase commit, and the first
+    // three have a leader.
     let is_unreplicated = alone.info.conventions.is_main_protocol && leader.is_none();
 
     ServiceLayout {
@@ -122,10 +130,12 @@ fn service_layout(
     }
 }
 
-/// Returns the largest number of nodes without which a service promises to serve.
+/// Returns how many nodes may be away while a service still promises to serve: 2 for a Raft cluster
+/// of 5.
 fn count_spare_nodes(service: &SystemPlan) -> usize {
     let nodes = Vec::from_iter(1..=service.nodes);
-    // Try each window of consecutive nodes as a sample, instead of every subset.
+    // The promise may depend on which nodes are away. Try only a sample of the subsets: for two
+    // nodes, these are n1 with n2, n2 with n3, and so on.
     let can_spare = |count: &usize| {
         nodes
             .windows(*count)
@@ -137,6 +147,8 @@ fn count_spare_nodes(service: &SystemPlan) -> usize {
 /// Returns the connections that faults can hit: between services, and from the clients to each
 /// service.
 fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
+    // Take the edges between services from the options for random faults (`stack_options`), which
+    // list each with the kinds that it may get. A plain cluster has no such options.
     let between = plan.faults.stack_options(plan.draw_setting());
     let between = between.map_or_else(Vec::new, |options| options.edges);
 
@@ -169,11 +181,13 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
 /// Returns the pattern of the log line with which a node announces its election.
 fn election_line(plan: &Plan, service: &StackService) -> Option<LogPattern> {
     let info = &plan.system.info;
+    // A built-in system is one service, so n1 stands for all its nodes.
     if info.conventions.is_main_protocol && plan.leader_of(1).is_some() {
         // The built-in nodes log their elections in one fixed form.
         return claims::log_meanings().leads()?.as_str().parse().ok();
     }
 
+    // For the user's own servers, the manifest may give the pattern.
     let manifest = info.manifest()?;
     let program = manifest
         .says

@@ -41,8 +41,8 @@ impl Plan {
         let mut faults = Vec::new();
         for (position, fault) in &outline.faults {
             // A fault that waits for a trigger point (`after`) can come late, and so could overlap
-            // later faults. That is only true of a step with `--at`, which runs in the background.
-            // The later steps wait for any other step, so ignore its trigger point.
+            // later faults. But that needs a step with `--at` (`is_timed`), which runs in the
+            // background. Any other step holds up the later steps, so ignore its trigger point.
             let step = &script.steps[*position];
             let after = fault.after.filter(|_| step.is_timed());
             faults.push(ScheduledFault {
@@ -68,17 +68,18 @@ impl Plan {
     /// Describes how these faults exceed the contract of a service, with the remedy. `None` if they
     /// do not.
     fn find_excess(&self, faults: &[ScheduledFault]) -> Option<String> {
-        // `alone` is the plan for a system of only that service.
+        // Each service has its own contract. `service_plan` is the plan for a system of only that
+        // service.
         self.system
             .services_alone()
             .iter()
-            .find_map(|(service, alone)| {
+            .find_map(|(service, service_plan)| {
                 let in_service = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
-                let index = *alone.find_exceeding(&in_service).last()?;
+                let index = *service_plan.find_exceeding(&in_service).last()?;
                 let fault = &in_service[index];
-                let mut promise = alone.describe_promise(fault.fault);
+                let mut promise = service_plan.describe_promise(fault.fault);
 
-                let (budget, nodes) = (alone.fault_budget(), service.count.into());
+                let (budget, nodes) = (service_plan.fault_budget(), service.count.into());
                 // A limit such as "one node may be killed" usually counts the nodes under all
                 // faults, so a paused node uses it up. The contract can mark it `by-itself`, and
                 // then only the same kind counts. Mention that if it would allow the fault.
@@ -87,14 +88,14 @@ impl Plan {
                     promise +=
                         ", and nodes under other faults count too, unless the limit is `by-itself`";
                 }
-                Some(with_remedy(&promise, &widen_for(fault, alone)))
+                Some(with_remedy(&promise, &widen_for(fault, service_plan)))
             })
     }
 
     /// Refuses a script that damages or empties more disks than the contract allows. Skips random
     /// faults, whose damage was limited when they were generated.
     fn check_disks(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
-        // The script records random faults of an earlier run.
+        // True for a script that replays the random faults of an earlier run.
         if script.has_drawn_nodes {
             return Ok(());
         }
@@ -122,8 +123,8 @@ impl Plan {
     /// Refuses the first loss that a service's contract excludes: a whole disk without
     /// `loses-disks`, or more nodes than `damaged-nodes`.
     fn check_losses(&self, losses: &[DiskLoss]) -> Result<(), WrongStep> {
-        for (service, alone) in &self.system.services_alone() {
-            let (name, contract) = (alone.name(), &alone.info.contract);
+        for (service, service_plan) in &self.system.services_alone() {
+            let (name, contract) = (service_plan.name(), &service_plan.info.contract);
             let most = contract
                 .damaged_nodes
                 .unwrap_or(Extent::One)

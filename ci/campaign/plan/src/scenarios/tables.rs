@@ -62,7 +62,8 @@ pub struct ScenarioTable {
     steps: Vec<String>,
 }
 
-/// Returns a key of a file that cannot have any effect, with the reason.
+/// Returns a key of a campaign file that can have no effect, with the reason. Some keys need
+/// scenarios, and others conflict with them.
 pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static str)> {
     if options.scenario.is_empty() {
         let why = "this key is about scenarios; add a [[scenario]], or remove it";
@@ -74,7 +75,8 @@ pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static st
         return keys.into_iter().flatten().next().zip(Some(why));
     }
 
-    let has_other_faults = options.schedule.is_some() || options.draw != FaultOptions::default();
+    let shapes_random_faults = options.draw != FaultOptions::default();
+    let has_other_faults = options.schedule.is_some() || shapes_random_faults;
     let why = "the steps name all faults; remove `schedule`, and keys such as `targets`";
     has_other_faults.then_some(("scenario", why))
 }
@@ -93,12 +95,9 @@ pub fn read_playlist(
     for (index, table) in options.scenario.iter().enumerate() {
         let file = options.scenario_file.as_deref();
         let refuse_key = |key, why: &str| {
-            error_at(
-                file,
-                index,
-                (key, 0),
-                format!("scenario {}: {why}", table.name),
-            )
+            let what = format!("scenario {}: {why}", table.name);
+            let first_item = 0;
+            error_at(file, index, (key, first_item), what)
         };
         if table.quiet == Some(true) && !workload.has_jobs() {
             return Err(refuse_key(
@@ -136,6 +135,7 @@ impl ScenarioTable {
             .any(|word| word == "--")
     }
 
+    /// Parses and checks the key `down`.
     fn parse_down(&self, system: &SystemPlan) -> Result<Vec<Node>, String> {
         if self.down.is_empty() {
             return Ok(Vec::new());
@@ -160,6 +160,7 @@ impl ScenarioTable {
         Ok(nodes)
     }
 
+    /// Parses all keys except `down`, whose errors point to that key rather than to a step.
     fn parse(
         &self,
         workload: &WorkloadInfo,
@@ -217,7 +218,8 @@ fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     step
 }
 
-/// Gives `await failover` its meaning in the first version of the file, that of `await service`.
+/// Gives `await failover` the meaning that it has in version 1, that of `await service`. Both wait
+/// until the remaining nodes have taken over, but only `await failover` requires a new leader.
 fn weaken_failover(step: &mut Step) {
     if let Step::Await(wait) = step
         && wait.condition == Condition::Failover
@@ -268,8 +270,8 @@ pub fn refusal(file: Option<&Path>, index: usize, name: &str, wrong: WrongStep) 
     error_at(file, index, ("steps", wrong.position), what)
 }
 
-/// Returns an error that points into the file. `place` is a key of the scenario, and a position in
-/// its list if it has one.
+/// Returns an error that points into the scenario with this index. `place` is one of its keys and,
+/// if the value is a list, the position of an item. `("steps", 1)` points to the second step.
 fn error_at(
     file: Option<&Path>,
     index: usize,
@@ -285,6 +287,8 @@ fn error_at(
     usage(TomlError { what, at }.in_file(file, &text))
 }
 
+/// Returns the byte offset of that item in the file. Without such an item, falls back on the key's
+/// value, and then on the whole table.
 fn find_offset(text: &str, index: usize, (key, position): (&str, usize)) -> Option<usize> {
     let file = toml_fields::parse(text).ok()?;
     let table = file.get("scenario")?.get_ref().get(index)?;

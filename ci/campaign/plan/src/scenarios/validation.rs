@@ -5,6 +5,10 @@
 //! on a script's `Outline`, which is a dry run without a cluster. The outline lists what the steps
 //! need, such as faults, leaders and commands, each with the position of its step. Its nodes and
 //! times are made up, but its faults overlap wherever they can overlap in a real round.
+//!
+//! The checks come in two passes. `outline_faults` makes those that need only the plan.
+//! `check_script_support` makes those that also need the system's adapter, which knows what the
+//! system and this host can do.
 
 use tribunal_adapter::System;
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, TriggerEvent};
@@ -94,6 +98,7 @@ impl Plan {
         check_all(&outline.survived, |fault| self.require_promise(fault))?;
         check_all(&outline.logs, |_| self.require_local_logs())?;
         self.require_one_removal(script, &outline)?;
+
         if let Some(position) = script.steps.iter().position(|it| *it == Step::LoadOff)
             && self.load.workload.has_only_tests()
         {
@@ -125,7 +130,8 @@ impl Plan {
             return false;
         }
         let mut workload = self.load.make_workload(&self.system, &self.checks, 0);
-        // Ask for one racing change to a new key. A workload that cannot choose its keys has none.
+        // A *contest* is a set of operations that race to change one new key. A workload that
+        // cannot choose its keys returns none.
         workload.contest(1).is_some()
     }
 
@@ -203,6 +209,7 @@ impl Plan {
         check_clocks(fault, self)
     }
 
+    /// Refuses to wait for the survivors of a fault unless the contract promises that they serve.
     fn require_promise(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
         if self.promised_survival(fault).is_none() {
             refuse!(
@@ -214,10 +221,11 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns `Some` if the contract promises that the other nodes serve during this fault, and
-    /// the run can check that. The scenario `minority-down` tests the same promise at the end of a
-    /// run. So the result has the type of its fault, a `LastFault`, which is only a kind and its
-    /// targets.
+    /// Returns the kind and the targets of a fault, if the contract promises that the other nodes
+    /// serve during it, and the run can check that.
+    ///
+    /// The result is called a `LastFault` because the scenario `minority-down` tests the same
+    /// promise with the last fault of a run.
     pub fn promised_survival(&self, fault: &ScheduledFault) -> Option<LastFault> {
         let last = LastFault {
             fault: fault.fault,
@@ -226,7 +234,8 @@ impl Plan {
         // The promise is about nodes that are gone completely. Only a kill, a pause or a partition
         // does that. A partition must have two separate sides, unlike a ring or a bridge, and cut
         // both directions.
-        let removes_nodes = FaultKind::DEFAULT.contains(&fault.fault)
+        let is_kill_pause_or_partition = FaultKind::DEFAULT.contains(&fault.fault);
+        let removes_nodes = is_kill_pause_or_partition
             && fault.shape.is_none_or(|it| it.has_sides())
             && fault.cut.is_none_or(|it| it.ways() == (true, true));
 

@@ -1,8 +1,16 @@
-//! Reads a test template: a folder of commands in which the beginning of each file name, its
-//! *prefix*, says when the command runs. Chooses the commands of one run from its seed.
+//! Reads one of Antithesis's test templates: a folder of commands in which the beginning of each
+//! file name, its *prefix*, says when the command runs. Chooses the commands of one run from its
+//! seed.
 //!
-//! A `first_` command runs before all others. The *drivers* and `anytime_` commands run under
-//! faults. An `eventually_` or `finally_` command runs after the heal.
+//! | prefix | runs | one run has |
+//! |---|---|---|
+//! | `first_` | before all others | one |
+//! | `parallel_driver_`, `serial_driver_` | under faults | all, or none if it has a singleton |
+//! | `singleton_driver_` | under faults | at most one |
+//! | `anytime_` | under faults | all |
+//! | `eventually_`, `finally_` | after the heal | one of both kinds together |
+//!
+//! *Driver* is Antithesis's word for a command that makes load, and not a manifest's driver.
 //!
 //! Source: antithesis.com/docs/test_templates, "Test commands". A timeline there is a run here.
 
@@ -159,12 +167,12 @@ fn choose_commands(
         notes.push(format!("not run, for lack of a known prefix: {names}"));
     }
 
-    let (chosen, others) = choose(&commands, &mut rng);
+    let (chosen, others) = split_for_run(&commands, &mut rng);
     if !others.is_empty() {
         // Replay the choice with another seed, to see whether that seed runs the command.
         let runs = |command: &TestCommand, seed: u64| {
             let (other_index, mut rng) = choose_template(seed, templates.len());
-            let (chosen, _) = choose(&commands, &mut rng);
+            let (chosen, _) = split_for_run(&commands, &mut rng);
             other_index == index && chosen.iter().any(|it| it.name == command.name)
         };
         notes.push(describe_choice(&chosen, &others, seed, runs));
@@ -245,9 +253,12 @@ fn commands_in(
     Ok((commands, unknown))
 }
 
-/// Splits the commands into those that a run executes and the rest. A run has one `first_` command,
-/// either one singleton driver or all other drivers, and one last command.
-fn choose(all: &[TestCommand], rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<TestCommand>) {
+/// Splits the commands into those that a run executes and the rest, as in the table at the top.
+fn split_for_run(
+    all: &[TestCommand],
+    rng: &mut ChaCha8Rng,
+) -> (Vec<TestCommand>, Vec<TestCommand>) {
+    // A choice is the name of a command, or `None` for "no command of this role".
     let names = |role| {
         let of_role = all.iter().filter(move |it| it.role == role);
         of_role.map(|it| Some(it.name.clone()))
@@ -259,7 +270,7 @@ fn choose(all: &[TestCommand], rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<T
     };
 
     let first = draw(names(First).collect());
-    // If there are other drivers, running them is one more choice next to each singleton.
+    // If there are other drivers, "no singleton" is one more choice, under which they all run.
     let mut other_drivers = names(ParallelDriver).chain(names(SerialDriver));
     let no_singleton = other_drivers.next().map(|_| None);
     let singleton = draw(names(SingletonDriver).chain(no_singleton).collect());
@@ -286,7 +297,7 @@ fn command_of(file: &TemplateFile, role: TestRole) -> Result<TestCommand, String
     // A file in a container is started through this program's own executable.
     if let Some((node, inside)) = &file.container {
         // These are the words of a command that enters the container. The first is the program,
-        // which is set below.
+        // which is set below. A `Template` is a word with placeholders, such as `{container@db}`.
         let words = container_command(&format!("{{container@{node}}}"))
             .into_iter()
             .flatten();

@@ -1,6 +1,6 @@
-//! An `Account` tracks one node's responses to one kind of operation, such as writes at n2. The
-//! parent module uses it to check that operations work again in each *stretch*, a time without
-//! faults.
+//! Keeps the statistics of one node's responses to one kind of operation, such as writes at n2.
+//! These are called an `Account`. The parent module checks with them that operations work again
+//! whenever no fault is in place. So the main question is how long the requests have been failing.
 //!
 //! An account has a `Baseline`, which shows how the node behaved before the first fault. It also
 //! has two `Streak`s of failing requests. They differ in what counts as a success, which ends the
@@ -13,7 +13,11 @@
 //! | `Refused`, with an error | failure | success |
 //! | `Missing`, as after a timeout | failure | failure |
 //!
-//! Requests are numbered in the order in which they are sent.
+//! For example, a follower refuses every write. Its `unserved` streak keeps growing, while each
+//! refusal ends its `unanswered` streak.
+//!
+//! Requests are numbered in the order in which they are sent. Several can be open at once, so their
+//! responses may come in another order.
 
 use std::iter::Sum;
 use std::time::Duration;
@@ -25,18 +29,24 @@ use crate::uptime::Span;
 /// failure.
 const BASELINE_RESPONSES: u64 = 50;
 
-/// A node is *reliable* if it refuses at most one in this many requests. It must then serve again
-/// after a fault, while any other node only has to respond. The nodes of a sharded system must not
-/// count as reliable, and they do not: even if three of four nodes have each key, a quarter of the
-/// requests go to a node without it.
+/// A node is *reliable* if its baseline has at most one refusal in this many responses. A reliable
+/// node must serve again after a fault. Any other node only has to respond.
+///
+/// A node of a sharded system refuses the keys that it lacks, and must not count as reliable. Even
+/// if three of four nodes have each key, it refuses a quarter of the requests. So the limit is
+/// below a quarter.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Default)]
 pub struct Account {
     pub baseline: Baseline,
+    /// The number of requests before the first fault, which shows how frequent this kind is.
     pub requests_before_faults: u64,
+    /// The time of the latest request.
     pub last_request: Duration,
+    /// The latest requests of which the node has served none.
     pub unserved: Streak,
+    /// The latest requests of which the node has responded to none.
     pub unanswered: Streak,
 }
 
@@ -47,23 +57,31 @@ pub struct Baseline {
     refusals: u64,
 }
 
-/// The latest requests in a row of which none has succeeded. A streak begins again after a success,
-/// with each stretch, and after `idle_max` without any request. Failures with such a pause between
-/// them do not show one long outage.
+/// The latest requests in a row of which none has succeeded. A streak begins again in three cases:
+///
+/// - A request succeeds.
+/// - A new time without faults begins.
+/// - No request came for `idle_max`. Failures before and after such a pause do not show one long
+///   outage.
 #[derive(Default)]
 pub struct Streak {
     /// The lowest number of a request in this streak. Failures of earlier requests are ignored.
     first_request: u64,
-    /// The span from the first request until the last request or response.
+    /// The span from the first request until the last request or response. `None` while the streak
+    /// is empty.
     time: Option<Span>,
     /// The number of requests that are still waiting for a response.
     open: u64,
+    /// The number of requests in the streak, open or failed.
     pub requests: u64,
+    /// The number of those that the node refused.
     pub refusals: u64,
     pub last_error: String,
-    /// The number of the latest request that succeeded, and the failures since then. Only these two
-    /// fields are kept when the streak begins again.
+
+    // Only these two fields are kept when the streak begins again.
+    /// The number of the latest request that succeeded.
     pub last_success: Option<u64>,
+    /// The count of failures since the latest success, over all streaks.
     pub failures: u64,
 }
 
@@ -76,7 +94,7 @@ impl Account {
         self.unanswered.last_success.is_some()
     }
 
-    /// Begins a new stretch, in which only requests from `next_request` on count.
+    /// Begins a new time without faults, in which only requests from `next_request` on count.
     pub fn restart(&mut self, next_request: u64) {
         self.unserved.restart(next_request);
         self.unanswered.restart(next_request);
@@ -103,7 +121,7 @@ impl Account {
                 self.unanswered.add_success(number, next_request);
             }
             Response::Declined => {
-                self.unserved.withdraw(number, at);
+                self.unserved.discount(number, at);
                 self.unanswered.add_success(number, next_request);
             }
             Response::Refused(error) => {
@@ -165,7 +183,7 @@ impl Streak {
     /// and at n2 from 2 s to 6 s, it is 2 s to 6 s. The node n1 still counts as failing at 6 s,
     /// because it has had no success since.
     pub fn common_time(streaks: &[&Streak], now: Duration, idle_max: Duration) -> Option<Span> {
-        let times = streaks.iter().map(|it| it.time_until(now, idle_max));
+        let times = streaks.iter().map(|it| it.active_span(now, idle_max));
         let times: Vec<Span> = times.collect::<Option<_>>()?;
         let from = times.iter().map(|it| it.start).max()?;
         let until = times.iter().map(|it| it.end).max()?;
@@ -174,7 +192,7 @@ impl Streak {
 
     /// Returns the span of the streak, or `None` if it is empty or has been idle for longer than
     /// `idle_max`.
-    fn time_until(&self, now: Duration, idle_max: Duration) -> Option<Span> {
+    fn active_span(&self, now: Duration, idle_max: Duration) -> Option<Span> {
         let time = self.time.clone()?;
         // A request that is still waiting extends the streak until now.
         if self.open > 0 {
@@ -196,7 +214,7 @@ impl Streak {
     }
 
     fn add_request(&mut self, number: u64, at: Duration, idle_max: Duration) {
-        if self.time_until(at, idle_max).is_none() {
+        if self.active_span(at, idle_max).is_none() {
             self.restart(number);
         }
         self.time.get_or_insert(at..at).end = at;
@@ -212,8 +230,9 @@ impl Streak {
         self.restart(next_request);
     }
 
-    /// Counts a request neither as a success nor as a failure.
-    fn withdraw(&mut self, number: u64, at: Duration) {
+    /// Takes a request out of the streak again, because its response is neither a success nor a
+    /// failure.
+    fn discount(&mut self, number: u64, at: Duration) {
         if number >= self.first_request {
             self.time.get_or_insert(at..at).end = at;
             self.open -= 1;
