@@ -4,6 +4,11 @@
 //! small search, and adds one *feature* at a time: a kind of event, such as a crash, or a setting.
 //! All its searches share a total number of states. So it limits each search with `SearchExtras`,
 //! and chooses the next ones by the cost and the coverage in the `SearchOutcome`.
+//!
+//! Where a search would allow, say, one crash, the generator may first allow any number of crashes,
+//! and likewise for duplicates. Such a search is a *trial*. It proves more, and often has fewer
+//! states, because states need not differ in their count of crashes. But it may be infinite. If a
+//! trial gets too large, the generator falls back on the finite bound.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +22,15 @@ pub struct SearchExtras {
     /// True if liveness properties are left out, unless the options name one. They are slow: from
     /// each state, a further small search must find a path to a good state without faults.
     pub skips_liveness: bool,
-    /// The number of states after which the search stops. The searches of liveness properties count
-    /// too if they are large. With one thread, the search always visits the same states.
+    /// The number of states after which the search stops. The states of the further searches for
+    /// liveness count too, if those are large. With one thread, the search always stops after the
+    /// same states.
     pub states_max: Option<u64>,
     /// The number of states after which the search restarts with symmetry, if some nodes are
     /// interchangeable. `None` means a default at which the restart usually pays.
     pub states_before_symmetry: Option<u64>,
-    /// True if the generator tries any number of duplicates or crashes in place of a finite bound.
-    /// That proves more, and is often smaller, but may never end. So a trial gives up at the first
-    /// sign of infinitely many states.
+    /// True for a trial. The search then gives up at the first sign of infinitely many states, such
+    /// as very long paths.
     pub(crate) is_trial: bool,
     /// True if [`SearchOutcome::surcharge`] is measured, and counts towards `states_max` too.
     pub(crate) has_surcharge: bool,
@@ -41,7 +46,8 @@ impl SearchExtras {
     ///
     /// # Safety
     ///
-    /// The system must not keep a copy of a [`crate::Cluster`] beyond the search.
+    /// The system must not keep a copy of a [`crate::Cluster`] beyond the search. A state points to
+    /// its nodes and messages without counting references, so that copy would dangle.
     pub unsafe fn free_states(&mut self) {
         self.frees_states = true;
     }
@@ -69,19 +75,22 @@ pub struct SearchOutcome {
     /// True if the search was stopped for its size or its depth, rather than by time, memory or a
     /// user.
     pub is_too_large: bool,
-    /// The combinations of events that really happened, as one set of bounds for each path that no
-    /// other path exceeds in all kinds of events. For example, bounds with two crashes and one
-    /// write mean that some path had all three. Empty for a model without a cluster.
+    /// The numbers of events that really happened together, which may be lower than the bounds. An
+    /// entry with two crashes and one write means that some path had all three. An entry is left
+    /// out if another has at least as many events of every kind. Empty for a model without a
+    /// cluster.
     pub reached: Vec<Bounds>,
-    /// A property that a trial of any number of duplicates or crashes has violated only after
-    /// dozens of them, as when a counter overflows. That says nothing about the protocol, so the
-    /// search counts as too large instead.
+    /// A property whose violation is not reported, because a trial found it only after dozens of
+    /// duplicates or crashes. The cause may be just a counter that overflows, which says nothing
+    /// about the protocol. The search counts as too large instead.
     pub dismissed: Option<&'static str>,
-    /// The time and memory that the number of states does not show, converted to states. For
-    /// example, running a handler whose result is not cached yet counts as five states.
+    /// The extra cost of the search: time and memory that its number of states does not show. The
+    /// unit is a state, so that the generator can charge it to its total. For example, running a
+    /// handler whose result is not cached yet counts as five states.
     pub(crate) surcharge: u64,
-    /// Bit sets of the watched features that occurred together on one path. The generator reports
-    /// the pairs that never did, and may add searches for them.
+    /// The combinations of watched features that *met*: they occurred together on one path. Each is
+    /// a set of their `bit`s. The generator reports the pairs that never met, and may add searches
+    /// for them.
     pub(crate) meetings: Vec<u64>,
     /// The number of different kinds of steps, such as a vote or a stepping down, in a search with
     /// watched features. The generator prefers to widen searches that have many kinds.

@@ -65,17 +65,26 @@ struct SavedOutcome {
     messages: Vec<(String, bool)>,
 
     // From `Omissions`, which lists what the search has left out.
+    /// A bound of the system's own, such as its number of rounds, if the search hit it.
     own_bound: Option<&'static str>,
+    /// The parts of the protocol that no search covers.
     unsearched: Option<&'static str>,
+    /// The optional properties that the search has not checked.
     on_request: Vec<&'static str>,
     reductions: Vec<&'static str>,
+    /// The reason why the search could not use symmetry.
     asymmetry: Option<String>,
 
     // From `SearchOutcome`: measurements for the frontier, and for choosing the next searches.
+    /// The combinations of events that really happened on some path.
     reached: Vec<Bounds>,
+    /// A property whose violation does not count, because it took dozens of duplicates or crashes.
     dismissed: Option<&'static str>,
+    /// The cost of the search that its number of states does not show, converted to states.
     surcharge: u64,
+    /// Bit sets of the protocol's features that occurred together on one path.
     meetings: Vec<u64>,
+    /// The number of different kinds of steps that the search saw, such as a vote.
     step_kinds: u32,
 }
 

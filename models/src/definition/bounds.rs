@@ -94,8 +94,8 @@ impl Setting {
         }
     }
 
-    /// The values that searches and simulations try besides the default: the least, and the next
-    /// higher.
+    /// The values that searches and simulations try besides the default: the least valid value, and
+    /// the default plus one if that is valid.
     pub fn other_values(&self) -> impl Iterator<Item = u8> + use<> {
         let default = self.default;
         let next = default.saturating_add(1).min(self.most);
@@ -107,6 +107,12 @@ impl Setting {
 /// Declares settings, each with its default and its valid range. Within `const NAME = [ … ];`, the
 /// macro also declares their list, which may continue with settings from elsewhere:
 /// `[ … ], OTHER;`.
+///
+/// ```text
+/// settings! {
+///     pub PARITY = "parity", 2 in 0..=255: "number of pieces that may be missing";
+/// }
+/// ```
 #[macro_export]
 macro_rules! settings {
     (const $list:ident = [$($setting:ident = $name:literal, $default:literal in

@@ -33,8 +33,9 @@ settings! {
          the limits of a server";
 }
 
-/// The values of the setting that a simulation chooses from. An item is a key with its value, and a
-/// log entry counts as two items. So with 4, a message has room for two entries.
+/// The values of the setting that a simulation chooses from. A repeated value is chosen more often.
+/// An item is a key with its value, and a log entry counts as two items. So with 4, a message has
+/// room for two entries.
 pub const DRAWN: (&str, &[u8]) = (LIMIT.name, &[0, 0, 0, 1, 1, 2, 4]);
 
 /// Returns `limit=1` as a *feature*, so that a default check adds it to the searches that it

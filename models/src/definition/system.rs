@@ -22,6 +22,10 @@
 //! 7. Simulations check progress for every system. `must_progress` and the methods after it say
 //!    where that applies.
 //!
+//! The trait's methods are grouped under headings. After the trait come the types that its methods
+//! use: the parameters of simulations, operations, `NodeEvent`, properties and goals, prefixes, and
+//! `Draft`.
+//!
 //! # Disks and links
 //!
 //! A *persist* is a node's write to its disk. It is *outstanding* until a later step completes it.
@@ -308,8 +312,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for `Protocol`
     const CLIENTS: Clients = Clients::Checked;
 
-    /// Advice on ruling out a fault that is on the path to a violation. Without any advice, reports
-    /// do not point to the faults.
+    /// Advice for a counterexample that contains this fault: how to declare that the system does
+    /// not tolerate it. Without any advice, reports do not point to the faults.
     #[doc(hidden)] // for `Protocol`
     fn fault_remedy(fault: PathFault) -> Option<&'static str> {
         let _ = fault;
@@ -342,10 +346,13 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     ///   inputs come in between. It may still tick the persist off a list of its own
     ///   ([`Machine::forget_outstanding`]).
     ///
-    /// The last promise lets a search complete such a persist at once, because nothing can leave
-    /// the node until then anyway. Sessions have an exception. If one breaks, the node drops its
-    /// waiting messages for that session, so later messages can leave before the persist completes.
-    /// A search misses that case, and only simulations cover it.
+    /// The last promise lets a search complete such a persist at once. That skips nothing that
+    /// other nodes could see: the node's later outputs would only queue behind those that wait for
+    /// the disk.
+    ///
+    /// Sessions have an exception. If one breaks, the node drops its waiting messages for that
+    /// session. Later messages then have nothing to queue behind, and can leave before the persist
+    /// completes. A search misses that case, and only simulations cover it.
     const VOUCHES_FOR_REDUCTIONS: bool = false;
 
     /// Like [`Machine::view`], but callers only read `epoch`, `leads`, `applied` and `digest`.
@@ -384,9 +391,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Returns whether a violation of this property persists for many steps, as two contradictory
-    /// logs do. A simulation checks such a property only now and then, and reruns a failing seed to
-    /// find the step. Use this for properties that go through whole logs.
+    /// Returns whether a violation of this property stays visible for many steps, as two
+    /// contradictory logs do. A simulation can then save time, and check the property only now and
+    /// then. It reruns a failing seed to find the exact step. Use this for properties that go
+    /// through whole logs.
     fn is_lasting(property: &str) -> bool {
         let _ = property;
         false
@@ -434,8 +442,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// another behaviour. False if the state machine compares names or gives one node a special
     /// role.
     ///
-    /// A large search detects symmetry by itself. With this promise, every search also begins with
-    /// n1's timeout.
+    /// A large search detects symmetry by itself. This promise adds a reduction for searches of any
+    /// size: while all nodes are in the same initial state, only n1's timer may expire. Any other
+    /// first timeout would lead to the same states with other names.
     fn is_symmetric(&self) -> bool {
         false
     }
@@ -453,8 +462,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// Otherwise, No Stuck State is violated in two cases:
     ///
     /// - Only faults can still happen, and no spent budget is the cause.
-    /// - A client waits, or has yet to ask, and the first case would apply if all messages in
-    ///   flight were lost.
+    /// - A client waits, or has yet to ask, and only a message in flight can still bring progress.
+    ///   Any message may be lost, so a client must not depend on one.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.has_served_clients()
     }
@@ -711,8 +720,9 @@ pub struct ClientOp<O> {
     pub operation: O,
     /// True if the operation only reads. It then counts towards [`Limit::Reads`].
     pub read: bool,
-    /// An operation that must be invoked first. Use it for two operations that differ only in names
-    /// that nothing compares: the other order is then symmetric.
+    /// The index of an operation that must be invoked before this one. This saves states if two
+    /// operations differ only in names that nothing compares, such as two writes of arbitrary
+    /// values. The opposite order would give the same states, with those names swapped.
     pub follows: Option<usize>,
 }
 
@@ -790,9 +800,9 @@ pub enum NodeEvent<'a, M: Machine> {
 }
 
 impl<M: Machine> NodeEvent<'_, M> {
-    /// Returns whether the event is known to show a state machine that was shown before and that
-    /// the action left unchanged. Most observers have nothing to do then, and this is true for half
-    /// of a simulation's steps.
+    /// Returns true for a `Shown` event whose action has certainly left the state machine
+    /// unchanged. Most observers have nothing to do then, and that is the case for half of a
+    /// simulation's steps. The test compares addresses, so false does not prove a change.
     pub fn shows_nothing_new(&self) -> bool {
         match *self {
             NodeEvent::Shown { before, after, .. } => before.is_some_and(|it| ptr::eq(it, after)),
@@ -1063,8 +1073,11 @@ pub enum PrefixStep<M: Machine> {
 pub struct Draft<'a, G: Clone>(DraftGhost<'a, G>);
 
 enum DraftGhost<'a, G> {
+    /// Nothing was written yet.
     Base(&'a G),
+    /// The copy that the first write has made.
     Copy(G),
+    /// A ghost that no other state shares, and that needs no copy.
     InPlace { ghost: &'a mut G, is_written: bool },
 }
 

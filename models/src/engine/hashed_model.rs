@@ -166,6 +166,8 @@ impl<M: SearchModel> Model for HashedModel<M> {
         let StateWithHash { state, hash, .. } = from;
 
         self.model.list_actions(cache, state, *hash, actions);
+        // Compute all fingerprints first, so that their slots are in the processor's cache by the
+        // time that the loop below tests them.
         let keep = |next: StateHash, change| {
             handed_over.prefetch(next.all);
             changes.push((next, change));

@@ -17,8 +17,14 @@
 //! Most members without a comment only forward the item of `ModelSystem` that has their name, and
 //! are documented there.
 //!
-//! The clients' operations are a fixed list, the *plan*, and an operation is named by its index in
-//! it. A *session* is an ordered connection between two nodes, like TCP.
+//! Some words recur in this file:
+//!
+//! - The clients' operations are a fixed list, the *plan*. An operation is named by its index
+//!   there.
+//! - A *session* is an ordered connection between two nodes, like TCP.
+//! - The *journal* is a node's write-ahead log, whose records survive a crash once they are
+//!   written.
+//! - A *profile* is a predefined search.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -198,8 +204,9 @@ impl SystemSpec {
         };
         let configuration = configuration_of(bounds);
 
-        // A prefix may use up the first writes, and a setting may make them fail. A goal may then
-        // take as many writes as the predefined search has, so this search must allow those too.
+        // There is a fourth condition if the search has a prefix, or other than the default
+        // settings: the predefined search must have no more writes either. A prefix may use up the
+        // first writes, and a setting may make them fail. A goal may then need all of them.
         let is_plain =
             from.is_none() && configuration == configuration_of(&(self.default_bounds)());
         let mut driving = DRIVING_LIMITS.to_vec();
@@ -213,7 +220,8 @@ impl SystemSpec {
                     .iter()
                     .all(|limit| bounds.get(*limit) >= other.get(*limit))
         };
-        // `START` is the name of the empty prefix.
+        // A profile that names no prefix has the system's usual one. `START` names the empty
+        // prefix.
         let prefix_of = |profile: &Profile| match profile.from {
             Some(from) => Some(from).filter(|from| *from != START),
             None => (self.usual_start)(&profile.bounds),
@@ -321,7 +329,7 @@ pub(crate) trait DynHandler: Send + Sync {
     /// Starts a node with an empty disk.
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction;
 
-    /// Gives an input to a copy of the node.
+    /// Gives an input to a copy of the node. A search needs the original for its other steps.
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
 
     /// Sorts the messages that the node *holds* until a disk write completes. Nodes that differ
@@ -536,9 +544,9 @@ pub(crate) trait DynObserver: Send + Sync {
         only: OnlyProperty,
     ) -> FirstViolation;
 
-    /// Returns two flags: whether a client ever received a result that could be wrong, and whether
-    /// a client was ever refused. Without these, the report calls the properties of histories not
-    /// tested.
+    /// Returns `[has_result, has_failure]`: whether a client ever received a result that could be
+    /// wrong, and whether a client was ever refused. Each kind of `HistoryCheck` is vacuous without
+    /// its flag, and is then reported as not tested.
     fn answer_flags(&self) -> [bool; 2];
 
     /// Restores the flags of a search that is resumed from a checkpoint.
@@ -571,8 +579,8 @@ pub(crate) type OnlyProperty = Option<&'static str>;
 pub(crate) type GhostUpdate = (Option<AnyValue>, FirstViolation);
 
 /// The first violation in a step, if any, with its position: 0 for the change of the node itself,
-/// and n for its nth output. The positions decide between a violation in the ghost and one in the
-/// history.
+/// and n for its nth output. If both the ghost and the history have a violation in one step, the
+/// positions show which came first.
 pub(crate) type FirstViolation = Option<(usize, Violation)>;
 
 /// The events of one step that concern the clients' history.

@@ -91,12 +91,12 @@ use crate::steps::model::AnyModel;
 pub(crate) struct Symmetry {
     /// The renamings of the nodes. The first is the identity.
     renamings: Vec<Renaming>,
-    /// The same state space of the cluster without symmetry, in which the twins take their steps.
+    /// The search's model with symmetry turned off. The twins take their steps in it.
     plain: AnyModel,
     /// True if the system promises that its judgements ignore names, so that only reactions are
     /// compared.
     judges_without_names: bool,
-    /// The images of a node, for each position that it may have.
+    /// For each of n1, n2 and so on, the images of that node's states.
     nodes: Vec<Images<AnyNode>>,
     envelopes: Images<AnyEnvelope>,
     ghosts: Images<AnyValue>,
@@ -107,19 +107,22 @@ pub(crate) struct Symmetry {
     compared_observations: MemoTable<Observation, ()>,
     /// Each thread's cache of the hashes of images, for fingerprints.
     hashes: ThreadLocal<RefCell<ImageHashes>>,
+    /// The description of the first difference between a state and a twin.
     difference: OnceLock<String>,
 }
 
 impl Symmetry {
-    /// Learns the images of the start. The model must have a cache, because images are stored by
-    /// the numbers that it gives to values. It must also sort the messages that wait for a node's
-    /// disk, because the order of a broadcast depends on names.
+    /// Learns the images of the start. `plain` must meet two requirements:
+    ///
+    /// - It has a cache, which numbers all values. Images are stored under those numbers.
+    /// - It sorts the messages that wait for a node's disk. A broadcast goes to n2 before n3, and
+    ///   its renamed copy would have the opposite order. Unsorted, the two would seem to differ.
     pub(crate) fn new(plain: AnyModel, renamings: Vec<Renaming>, threads: usize) -> Self {
         let start = &plain.start;
         let symmetry = Symmetry {
             renamings,
-            // After a prefix, the nodes may differ, and the start is only assumed to be its own
-            // twin. The promise does not cover that assumption, so everything is compared.
+            // The start is assumed to be its own twin. After a prefix, the nodes may differ, and
+            // the system's promise does not cover that assumption. Everything is then compared.
             judges_without_names: plain.system.judges_without_names()
                 && plain.are_nodes_alike(start),
             nodes: start.nodes().map(|_| Images::default()).collect(),

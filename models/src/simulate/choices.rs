@@ -1,8 +1,8 @@
 //! Connects the random steps of a simulation, its *choices*, to the model that searches explore.
 //!
-//! A search lists all actions of a state. A simulation needs only one, so it picks a step first,
-//! and `resolve` tests whether that is possible. The bounds of a search do not apply, because a
-//! simulation is limited by its time and its number of steps.
+//! A search lists all actions of a state. A simulation needs only one, so it makes a choice first,
+//! such as "deliver this message", and `resolve` tests whether that is possible. The bounds of a
+//! search do not apply, because a simulation is limited by its time and its number of steps.
 //!
 //! A simulation keeps no earlier states. To describe a counterexample, `path_of` takes its choices
 //! again as a search would, and keeps every state.
@@ -20,8 +20,9 @@ use crate::steps::model::AnyModel;
 pub(super) type SimChoice = (ReplayStep, bool);
 
 impl AnyModel {
-    /// The step that a choice means in this state, if it is possible. A choice names a message by
-    /// its content, and a step by its *slot*, its place in this state's network.
+    /// Returns the step that a choice means in this state, if it is possible. The two differ in how
+    /// they name a message. A choice has the message itself, and so fits any state. A step has its
+    /// *slot*, which is its place in this state's network.
     pub(super) fn resolve(&self, state: &AnyCluster, choice: &ReplayStep) -> Option<ModelStep> {
         let step = match *choice {
             ReplayStep::Deliver(ref envelope, copy) => {
@@ -38,20 +39,20 @@ impl AnyModel {
 
     fn is_enabled(&self, state: &AnyCluster, step: ModelStep) -> bool {
         use ModelStep::*;
+        // A node is *undecided* while its handler waits for a nondeterministic decision, such as a
+        // vote. The only possible step is then `Choose`, which makes that decision.
         let undecided = self.undecided_node(state);
         match step {
             Choose { node, case } => {
                 undecided == Some(node) && case < state.node(node).choice.cases
             }
-            // A node is *undecided* while its handler waits for a nondeterministic decision, such
-            // as a vote. Only `Choose`, which makes that decision, is possible then.
             _ if undecided.is_some() => false,
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
             // The message arrives, and a duplicate stays in flight.
             Deliver { copy: true, .. } => self.links == Links::Lossy,
             // The network can duplicate only messages. So that a client's request can arrive twice
-            // too, some nodes send it to themselves. Such a message is the duplicate, and arrives
-            // only as one.
+            // too, some nodes send themselves a copy of it. Delivering that copy is a duplication,
+            // so only the previous arm allows it.
             Deliver { slot, .. } => !state.network.at(slot).is_repeated_request,
             Lose { slot } => self.may_lose(state, state.network.at(slot)),
             Expire { node, timer, .. } => {
@@ -92,7 +93,8 @@ impl AnyModel {
     }
 
     /// Returns whether the operation can be requested, either as a retry or for the first time. A
-    /// retry is possible even after a response.
+    /// retry is possible even after a response. `may_request` adds the rules that searches have
+    /// too, such as one operation at a time for each client.
     pub(super) fn may_ask(&self, state: &AnyCluster, index: usize, is_retry: bool) -> bool {
         let was_requested = state.ops()[index].stage != Stage::Planned;
         let is_allowed = match is_retry {

@@ -8,9 +8,13 @@
 //!   stay until the process ends, unless a check [frees them](crate::check::SearchExtras::free_states).
 //! - owned: reference-counted, and compared and hashed by content.
 //!
-//! All handles of a model are of the same kind. The hash of an interned value depends only on its
-//! content, never on the run or the thread, so nothing depends on the order in which states are
-//! found.
+//! A model that caches its steps interns its values, and any other model owns them. So all handles
+//! of a model are of the same kind. That matters, because an interned and an owned handle to equal
+//! values are equal, but hash differently.
+//!
+//! The hash of an interned value depends only on its content, never on the run or the thread, so
+//! nothing depends on the order in which states are found. The end of the file has that hash
+//! function.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -27,10 +31,11 @@ pub struct Shared<T: 'static> {
     /// The address of the entry. The lowest bit marks an owned value, whose address is a counted
     /// reference of an `Arc`.
     address: NonNull<SharedEntry<T>>,
+    /// Tells the compiler that dropping a handle may drop a `T`.
     holds: PhantomData<Arc<SharedEntry<T>>>,
 }
 
-/// The tag bit in the address of an owned value.
+/// The tag bit in the address of an owned value. The alignment of an entry leaves that bit free.
 const OWNED: usize = 1;
 
 // SAFETY: a handle only gives shared access to its value, and the last owner drops it.
@@ -94,6 +99,8 @@ impl<T> Shared<T> {
         self.address == other.address
     }
 
+    /// Returns the entry of an interned value. Despite `'static`, the reference must not be kept
+    /// beyond the search, which may free its entries at its end.
     pub(crate) fn entry(&self) -> &'static SharedEntry<T> {
         assert!(!self.is_owned(), "an owned value stands in no table");
         // SAFETY: an interned entry outlives its search.
@@ -130,7 +137,8 @@ impl<T: Clone> Shared<T> {
         let entry = ManuallyDrop::new(unsafe { Arc::from_raw(self.as_ptr()) });
         let count = Arc::strong_count(&entry);
 
-        // Another thread may have read the value just before it dropped its handle.
+        // Another thread may have read the value just before it dropped its handle. The fence
+        // orders that read before the caller's write, as `Arc::get_mut` does.
         fence(Ordering::Acquire);
         count == 1
     }
@@ -195,8 +203,8 @@ impl<T: PartialEq> PartialEq for Shared<T> {
 
 impl<T: Eq> Eq for Shared<T> {}
 
-/// An interned value feeds the stored hash of its content to the hasher. Its table has salted that
-/// hash.
+/// An interned value feeds only its stored hash to the hasher, which saves reading the value. Its
+/// table has computed that hash with `content_hash`, using the table's salt.
 impl<T: Hash> Hash for Shared<T> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self.content_hash() {
@@ -220,7 +228,8 @@ pub fn content_hash<T: Hash + ?Sized>(salt: u64, value: &T) -> u64 {
     hasher.finish()
 }
 
-/// Makes a hash depend on its position.
+/// Mixes the hash of a component with its position in a state, such as the number of its node. Two
+/// states in which components have only swapped positions then get different fingerprints.
 pub(crate) fn mix_position(place: u64, hash: u64) -> u64 {
     let mut hasher = FoldHasher(hash);
     hasher.fold(place.wrapping_mul(FACTOR));

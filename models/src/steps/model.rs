@@ -17,8 +17,9 @@
 //! | `checking/recovery.rs` | liveness: the search for a path without faults to a good state |
 //! | `state/memo.rs` | the cache |
 //!
-//! stateright sees a single property. With several, it would replace the path to one violation by a
-//! longer path to another. The last state of the path shows which property is violated.
+//! stateright sees a single property, "every property holds". With several properties, it would go
+//! on after a violation, and replace the path to it by a longer path to another. The last state of
+//! the path shows which property is violated.
 //!
 //! A new model is plain: every state owns its components, and nothing is cached.
 //! [`Model::interning`] stores each distinct node and message once, and caches steps. That makes
@@ -72,7 +73,9 @@ pub struct Settings {
 pub(crate) struct AnyModel {
     pub(crate) system: Arc<dyn DynSystem>,
     pub(crate) settings: Settings,
+    /// The way in which the state machine uses its clock.
     pub(crate) clock: ClockUse,
+    /// The system's assumption about the network, such as that it may lose messages.
     pub(crate) links: Links,
     /// True if the state machine may reach a choice whose every case the search tries
     /// ([`tribunal_machine::Machine::MAY_CHOOSE`]).
@@ -85,14 +88,17 @@ pub(crate) struct AnyModel {
     pub(crate) synchrony: Option<Synchrony>,
     pub(crate) properties: Vec<AnyProperty>,
     pub(crate) goals: Vec<AnyGoal>,
+    /// The state at which a search starts: just after the boot, or after a prefix.
     pub(crate) start: AnyCluster,
-    /// The state of n1 after its first boot. Nodes count as interchangeable only while all have
-    /// this state. Unlike `start`, it stays the same after a prefix.
+    /// The state of n1 just after its first boot, before any prefix. A search may let n1 represent
+    /// all nodes, but only while all still have this state. Merely equal states would not be
+    /// enough, because they may contain a name: all nodes may have voted for n1.
     pub(crate) booted_node: Shared<AnyNode>,
     /// The single property to check, or `None` for all.
     pub(crate) only: OnlyProperty,
     /// True if actions carry a description, for stateright's explorer.
     pub(crate) labels: bool,
+    /// The counters of a search, and the flag that stops it.
     pub(crate) stats: Arc<SearchStats>,
     /// The interned components and cached steps. `None` if every state owns its components.
     pub(crate) cache: Option<Arc<StepCache>>,
@@ -132,6 +138,8 @@ pub(crate) struct AnyModel {
 }
 
 impl AnyModel {
+    /// Boots the cluster. `salt` varies the fingerprints: a state that a collision hides with one
+    /// salt is found with another.
     pub(crate) fn new(
         system: Arc<dyn DynSystem>,
         spec: &SystemSpec,
@@ -198,8 +206,8 @@ impl AnyModel {
         model
     }
 
-    /// Returns a copy of the model with other bounds, which must not change the configuration of a
-    /// node.
+    /// Returns a copy of the model with other bounds. `system` is the same system, built for those
+    /// bounds. The copy shares the cached steps, so the nodes' configurations must stay the same.
     pub(crate) fn with_bounds(&self, bounds: Bounds, system: Arc<dyn DynSystem>) -> Self {
         assert_eq!(
             system.configs(),
@@ -258,14 +266,15 @@ impl AnyModel {
         self.links == Links::Lossy && state.network.messages().any(|it| !it.is_repeated_request)
     }
 
-    /// Returns whether the search may go on from this state. A violation or a bound of the system
-    /// ends a path.
+    /// Returns whether the search may go on from this state. A path ends at a violation, and where
+    /// the system itself cuts off activity that could go on forever (`is_beyond`).
     pub(crate) fn may_expand(&self, state: &AnyCluster) -> bool {
         if self.is_stopped() || state.broken.is_some() {
             return false;
         }
         let (is_beyond, read) = track_reads(|| self.system.is_beyond(&self.start, state));
-        // Restart the search if a shortcut could have changed that answer.
+        // Like a property, `is_beyond` may have read a part of the state that a shortcut affects.
+        // `note_read` then stops the search, which restarts without that shortcut.
         self.note_read(read);
         if is_beyond {
             self.stats.mark_own_bound();
@@ -291,6 +300,7 @@ impl AnyModel {
         Some(self.thread_caches.get_or_default().borrow_mut())
     }
 
+    /// Counts an action for the report, and notes which bound it uses, if any.
     pub(crate) fn count(&self, action: &Action) {
         self.stats.count_action(action.kind());
         if let Some(limit) = action.step.spent_limit() {
@@ -308,7 +318,9 @@ impl AnyModel {
         copy.network = state.network.map_handles(intern);
         copy.history = self.intern(|it| &it.histories, (*state.history).clone());
         copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
-        // The state points into the cache's interned values, so it keeps the cache alive.
+        // The state points into the cache's interned values. With one thread, it keeps the cache
+        // alive, so that the values can be freed with the cache. With several threads, they would
+        // contend for the reference count, so the state holds no reference.
         let kept = self.cache.clone().filter(|it| it.is_kept_by_states);
         copy.tables = kept.map(|cache| cache as Arc<dyn Send + Sync>);
         copy
@@ -336,8 +348,8 @@ impl stateright::Model for AnyModel {
         }
         match self.thread_cache() {
             Some(mut cache) => {
-                // The core is the state without its network and its remaining bounds. Actions and
-                // their effects, the deltas, are cached by core.
+                // The *core* is the state without its network and its remaining bounds. Many states
+                // share a core, so actions and their effects, the *deltas*, are cached by core.
                 let core = StateHash::core(state);
                 self.cached_actions(&mut cache, state, core, actions);
                 self.prefetch_deltas(&cache, core, actions);

@@ -72,8 +72,8 @@ impl LivenessPhase<'_> {
 
 /// Sends a request to each node of `calm`, a copy of the healed cluster, all at once.
 ///
-/// Only this finds a node that ignores a request. In other phases, a request without any effect
-/// counts as not made, so that its client can ask another node.
+/// Only this stage finds a node that ignores a request entirely. Elsewhere, the simulator treats a
+/// request without any effect as never sent, so that its client can ask another node.
 pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
     if !calm.must_answer() {
         return Ok(());
@@ -94,6 +94,7 @@ pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
 }
 
 /// Returns the stall of a node that has not answered in time, unless the client may wait forever.
+/// `received` says for the message when the request arrived, as in "before the faults ended".
 pub(super) fn overdue_answer(
     phase: &SimPhase,
     core: &[NodeId],

@@ -32,8 +32,7 @@ impl LivenessPhase<'_> {
     /// Heals all nodes, and waits until each property of the final state holds. Returns `None` if
     /// the simulation was stopped.
     pub(super) fn await_end(&self, world: SimCluster) -> Option<LivenessResult> {
-        // The core is the set of nodes to heal. An empty core singles out no node, so all are
-        // healed.
+        // Other stages heal only the nodes in `core`. An empty list there stands for all nodes.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let load = ClientLoad::Awaiting(Vec::new());
         let mut phase = all_healed.begin(world, RngStream::Calm, load);

@@ -13,8 +13,8 @@
 //! | `Recoverable`: a log, or the data | the memory that a restart frees | 2,048 operations |
 //! | `Nothing`, as the log is compacted often | all memory, and the disk | 1,024 operations |
 //!
-//! The restart happens on a copy of the cluster. The node then gets back all that it needs, so
-//! anything that it had beyond that was garbage.
+//! For `Recoverable`, the node is restarted on a copy of the cluster. It recovers all that it needs
+//! from its disk and its peers. So any memory that it had beyond that was garbage.
 //!
 //! With `Nothing`, growth that is gone again within 64 more operations is no leak, because a
 //! compacted log grows and shrinks in turn.
@@ -36,8 +36,9 @@ pub(super) const MEASURED: (&str, &str) = (
     "after the faults, clients repeat operations until a node's state stops growing",
 );
 
-/// The maximum number of different operations. It is small, so that some simulations have none that
-/// make the object grow.
+/// The maximum number of different operations that are repeated. Some operations, such as an
+/// append, rightly make the data grow, and can hide a leak. With so few, some simulations draw none
+/// of those.
 const DIFFERENT_MAX: u64 = 3;
 
 /// The number of requests that are open together.
@@ -46,13 +47,12 @@ const BATCH: usize = 4;
 /// The number of operations before the first measurement. Every key has a value by then.
 const FIRST_OPERATIONS: usize = 16;
 
-/// The number of operations before the last measurement. A cache of 1,024 entries is full after
-/// half of them.
+/// The number of operations before the last measurement. A node may have a bounded cache, which
+/// looks like a leak while it fills. One of up to 1,024 entries is full at the measurement before.
 const LAST_OPERATIONS: usize = 2_048;
 
-/// The number of operations before the last measurement if nothing at all may grow, so that the
-/// system has no such cache. If most operations are reads or refused, a log takes some hundred of
-/// them to reach the length that it keeps.
+/// The same for `Growth::Nothing`, which rules out such a cache. The number is still large, because
+/// a log may take some hundred operations to reach its usual length, if most are reads or refused.
 const LAST_OPERATIONS_IF_BOUNDED: usize = 1_024;
 
 /// The number of operations before the last measurement while a counterexample is shortened. The
@@ -62,8 +62,8 @@ const LAST_OPERATIONS_IF_KNOWN: usize = 64;
 /// The number of further batches within which a log that is compacted often gets short again.
 const BATCHES_TO_COMPACT: usize = 16;
 
-/// The number of election timeouts for acknowledgements and clean-ups to finish, or for a node to
-/// rejoin.
+/// The usual wait before a measurement, in election timeouts. It lets acknowledgements and
+/// clean-ups finish, and a restarted node rejoin.
 const REST: u64 = 3;
 
 /// The number of election timeouts to wait before a leak is reported, since some systems seldom
@@ -115,6 +115,8 @@ impl Measurement {
 }
 
 impl LeakTrial {
+    /// Chooses a node and operations at random. Returns `None` if the system does not promise to
+    /// answer them, or lets them grow anything.
     fn draw(calm: &mut CalmCluster<'_>) -> Option<Self> {
         if !calm.must_answer() {
             return None;
@@ -174,7 +176,8 @@ impl LeakTrial {
         earlier: &Measurement,
         finished: usize,
     ) -> StageResult<bool> {
-        // A restarted node has the same log, so the comparison with it has no such cycle.
+        // Otherwise the size of the restarted node is subtracted. It has the same log, so the cycle
+        // cancels out.
         if self.growth != Growth::Nothing {
             return Ok(false);
         }
@@ -214,6 +217,7 @@ impl LeakTrial {
         Ok(())
     }
 
+    /// Waits for `rest` election timeouts, and measures the node. `finished` operations have run.
     fn measure(
         &self,
         calm: &mut CalmCluster<'_>,
@@ -269,7 +273,7 @@ impl LeakTrial {
 
         // Some nodes catch up only with the next operation.
         self.serve(calm, BATCH)?;
-        // Wait one election timeout after a usual rest, and in proportion after a long one.
+        // Let that batch settle. This takes one election timeout, or 33 with `LONG_REST`.
         calm.wait(calm.timeouts(rest / REST))
     }
 
