@@ -34,10 +34,9 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::model::{AnyModel, Settings};
 
-/// The time that checking may always take. Beyond that, it may take as long as the rest of the
-/// replay. A large state is copied for each check, so a run can have more states than there is time
-/// for.
-const FREE_TIME: Duration = Duration::from_secs(1);
+/// The time that checking may always take. A large state is copied for each check, so a run can
+/// have more states than there is time for. `has_time` has the whole rule.
+const TIME_ALWAYS_ALLOWED: Duration = Duration::from_secs(1);
 
 /// A node as properties see it.
 #[derive(Clone)]
@@ -90,7 +89,7 @@ pub struct ObservedCluster {
     /// The messages in flight, by their sequence numbers in the order of sending.
     in_flight: BTreeMap<u64, ObservedMessage>,
     /// The sequence numbers of each message's copies in `in_flight`.
-    places: HashMap<ObservedMessage, VecDeque<u64>>,
+    copies: HashMap<ObservedMessage, VecDeque<u64>>,
     sent_count: u64,
 }
 
@@ -98,28 +97,28 @@ impl ObservedCluster {
     /// Records that a message has left its sender.
     pub fn send(&mut self, message: ObservedMessage) {
         self.sent_count += 1;
-        let places = self.places.entry(message.clone()).or_default();
-        places.push_back(self.sent_count);
+        let copies = self.copies.entry(message.clone()).or_default();
+        copies.push_back(self.sent_count);
         self.in_flight.insert(self.sent_count, message);
     }
 
     /// Records that a message has arrived. The oldest copy is removed.
     pub fn deliver(&mut self, message: &ObservedMessage) {
-        let Some(places) = self.places.get_mut(message) else {
+        let Some(copies) = self.copies.get_mut(message) else {
             return;
         };
-        if let Some(place) = places.pop_front() {
-            self.in_flight.remove(&place);
+        if let Some(oldest) = copies.pop_front() {
+            self.in_flight.remove(&oldest);
         }
-        if places.is_empty() {
-            self.places.remove(message);
+        if copies.is_empty() {
+            self.copies.remove(message);
         }
     }
 
     /// Removes all messages that a node has sent.
     pub fn forget_messages_of(&mut self, node: NodeId) {
         self.in_flight.retain(|_, message| message.0.from != node);
-        self.places.retain(|message, _| message.0.from != node);
+        self.copies.retain(|message, _| message.0.from != node);
     }
 }
 
@@ -167,9 +166,9 @@ pub struct ObservedJudge {
     links: Links,
     /// A state without nodes, clients and messages.
     empty: AnyCluster,
-    /// True if a property has read the messages. Listing them takes time, since lost messages pile
-    /// up.
-    lists_messages: bool,
+    /// True once some property has read the messages in flight. Until then, states are built with
+    /// an empty network. That saves time, because lost messages stay in flight and pile up.
+    are_messages_read: bool,
     began: Instant,
     /// The time spent on checking so far.
     judging: Duration,
@@ -204,7 +203,7 @@ impl ObservedJudge {
         // Optional properties are checked only on request. A run checks the clients' history with
         // its own checker.
         own.retain(|it| !it.is_optional && !matches!(it.check, CheckKind::History(_)));
-        let mut properties = Vec::from_iter(own.into_iter().map(|it| observed(spec, it)));
+        let mut properties = Vec::from_iter(own.into_iter().map(|it| for_run(spec, it)));
         if has_own_left_behind(spec, Arc::clone(&system), bounds) {
             properties.push(ObservedProperty {
                 name: LEFT_BEHIND,
@@ -219,7 +218,7 @@ impl ObservedJudge {
             system,
             links: spec.assumptions.links,
             empty,
-            lists_messages: false,
+            are_messages_read: false,
             began: Instant::now(),
             judging: Duration::ZERO,
         }
@@ -227,8 +226,8 @@ impl ObservedJudge {
 
     /// Returns whether there is time to check the next step.
     pub fn has_time(&self) -> bool {
-        // After the free time, checking may take half of the elapsed time.
-        2 * self.judging <= 2 * FREE_TIME + self.began.elapsed()
+        // Checking may take `TIME_ALWAYS_ALLOWED`, plus half of the elapsed time.
+        2 * self.judging <= 2 * TIME_ALWAYS_ALLOWED + self.began.elapsed()
     }
 
     /// The present time, for [`ObservedJudge::count_time`].
@@ -243,27 +242,29 @@ impl ObservedJudge {
 
     /// The first invariant that a state violates.
     pub fn find_violation(&mut self, cluster: &ObservedCluster) -> Option<Violation> {
-        (0..self.properties.len()).find_map(|place| {
-            if !self.properties[place].is_invariant() {
+        (0..self.properties.len()).find_map(|index| {
+            if !self.properties[index].is_invariant() {
                 return None;
             }
-            let judgement = self.judge(place, cluster, Messages::InFlight)?;
+            let judgement = self.judge(index, cluster, Messages::InFlight)?;
             let why = judgement.err()?;
-            Some(Violation::new(self.properties[place].name, why))
+            Some(Violation::new(self.properties[index].name, why))
         })
     }
 
     /// The names of the rules that apply to a step from this state.
     pub fn applying_rules(&mut self, cluster: &ObservedCluster) -> Vec<&'static str> {
         let mut rules = Vec::new();
-        for place in 0..self.properties.len() {
-            let ObservedProperty { name, property, .. } = self.properties[place];
+        for index in 0..self.properties.len() {
+            let ObservedProperty { name, property, .. } = self.properties[index];
             // The model checker calls a rule `Observed`, because it checks it while it observes a
             // step.
             let is_rule = property.is_some_and(|it| matches!(it.check, CheckKind::Observed));
             let applies = |system: &dyn DynSystem, state: &_| system.applies(name, state);
-            if is_rule && self.ask(place, cluster, Messages::InFlight, applies) == Some(Ok(true)) {
-                self.properties[place].is_tested = true;
+            if is_rule
+                && self.evaluate(index, cluster, Messages::InFlight, applies) == Some(Ok(true))
+            {
+                self.properties[index].is_tested = true;
                 rules.push(name);
             }
         }
@@ -279,14 +280,14 @@ impl ObservedJudge {
         self.links == Links::Lossy || has_delivered_all
     }
 
-    /// Checks the property of the end at `place`. `None` if it is set aside, or does not apply.
-    pub fn judge_end(&mut self, place: usize, cluster: &ObservedCluster) -> Option<Judgement> {
+    /// Checks the property of the end at `index`. `None` if it is set aside, or does not apply.
+    pub fn judge_end(&mut self, index: usize, cluster: &ObservedCluster) -> Option<Judgement> {
         // A trace cannot tell a lost message from one that is still on its way. So if messages may
         // be lost, a failed check is repeated without them.
         let may_be_lost = !self.links.are_reliable() || cluster.has_crashed;
-        match self.judge(place, cluster, Messages::InFlight)? {
-            Err(_) if may_be_lost && self.lists_messages => {
-                self.judge(place, cluster, Messages::AllLost)
+        match self.judge(index, cluster, Messages::InFlight)? {
+            Err(_) if may_be_lost && self.are_messages_read => {
+                self.judge(index, cluster, Messages::AllLost)
             }
             judged => Some(judged),
         }
@@ -300,44 +301,46 @@ impl ObservedJudge {
         )
     }
 
-    /// Evaluates the property at `place`. `None` if it is set aside, or does not apply.
+    /// Checks the property at `index` in `properties`, and notes that it was tested. `None` if it
+    /// is set aside, or does not apply. A panic counts as a violation.
     fn judge(
         &mut self,
-        place: usize,
+        index: usize,
         cluster: &ObservedCluster,
         messages: Messages,
     ) -> Option<Judgement> {
-        let property = self.properties[place].property;
-        let judged = self.ask(place, cluster, messages, |system, state| {
+        let property = self.properties[index].property;
+        let judged = self.evaluate(index, cluster, messages, |system, state| {
             let applies = property.is_none_or(|it| system.applies(it.name, state));
             applies.then(|| judge_state(system, property, state))
         })?;
 
         let judged = judged.unwrap_or_else(|panic| Some(Err(format!("its check panics: {panic}"))));
-        self.properties[place].is_tested |= judged.is_some();
+        self.properties[index].is_tested |= judged.is_some();
         judged
     }
 
-    /// Evaluates `question` for the property at `place`, and returns the result or its panic.
-    /// `None` if the property is set aside.
-    fn ask<T>(
+    /// Builds a state of the model checker from `cluster`, and calls `question` on it. `question`
+    /// runs code of the property at `index`. Returns its result or its panic, or `None` if the
+    /// property is set aside, which this evaluation may cause.
+    fn evaluate<T>(
         &mut self,
-        place: usize,
+        index: usize,
         cluster: &ObservedCluster,
         messages: Messages,
         question: impl Fn(&dyn DynSystem, &AnyCluster) -> T,
     ) -> Option<Result<T, String>> {
         // The loop runs at most twice. To save time, the state has no messages until some property
         // reads them. That first evaluation has seen an empty network, so it must be repeated.
-        while self.properties[place].set_aside.is_none() {
-            let has_messages = messages == Messages::InFlight && self.lists_messages;
+        while self.properties[index].set_aside.is_none() {
+            let has_messages = messages == Messages::InFlight && self.are_messages_read;
             let state = self.state_of(cluster, has_messages);
             let (answer, read) = track_reads(|| catch_panic(|| question(&*self.system, &state)));
 
-            self.properties[place].set_aside = self.reason_to_set_aside(read);
-            let must_repeat = read.overlaps(Parts::MESSAGES) && !self.lists_messages;
-            self.lists_messages |= must_repeat;
-            if !must_repeat && self.properties[place].set_aside.is_none() {
+            self.properties[index].set_aside = self.reason_to_set_aside(read);
+            let must_repeat = read.overlaps(Parts::MESSAGES) && !self.are_messages_read;
+            self.are_messages_read |= must_repeat;
+            if !must_repeat && self.properties[index].set_aside.is_none() {
                 return Some(answer);
             }
         }
@@ -359,6 +362,7 @@ impl ObservedJudge {
         }
     }
 
+    /// Builds a state of the model checker. Its network is empty unless `has_messages`.
     fn state_of(&self, cluster: &ObservedCluster, has_messages: bool) -> AnyCluster {
         let messages = cluster.in_flight.values().take_while(|_| has_messages);
         AnyCluster {
@@ -376,7 +380,7 @@ impl ObservedJudge {
 const NO_COMMON_TIME: &str = "it depends on clocks, and traces have no common time";
 
 /// Wraps a property, and sets it aside at once if no run could check it.
-fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
+fn for_run(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
     let mut observed = ObservedProperty {
         name: property.name,
         set_aside: None,
@@ -422,13 +426,14 @@ fn judge_state(
     state: &AnyCluster,
 ) -> Judgement {
     let nodes = Vec::from_iter(state.nodes());
+    // This `index` is the property's number within the system.
     let Some(AnyProperty { index, check, .. }) = property else {
         return system.left_behind(state, &nodes);
     };
     match check {
         CheckKind::Node => (nodes.iter()).try_for_each(|node| system.judge(index, state, &[*node])),
-        CheckKind::Pair => nodes.iter().enumerate().try_for_each(|(place, one)| {
-            let mut others = nodes[place + 1..].iter();
+        CheckKind::Pair => nodes.iter().enumerate().try_for_each(|(position, one)| {
+            let mut others = nodes[position + 1..].iter();
             others.try_for_each(|other| system.judge(index, state, &[*one, *other]))
         }),
         _ => system.judge(index, state, &[]),

@@ -1,6 +1,17 @@
 //! The trait `System`, through which commands check, simulate and explore any system without
 //! knowing its types.
 //!
+//! The trait's methods come in this order:
+//!
+//! | methods | for |
+//! |---|---|
+//! | `name` to `usual_start` | describing the system: its bounds, settings, seeded bugs and properties |
+//! | `check` to `exemption` | `tribunal check` |
+//! | `config` | replaying a counterexample on real processes |
+//! | `simulates` to `trace` | `tribunal simulate` |
+//! | `does_without` | `tribunal run` |
+//! | `exploration`, `explore` | Tribunal's own explorer, and stateright's |
+//!
 //! [`erased`] turns a [`ModelSystem`] into a `System`. The result is a `SystemSpec`, a table of its
 //! constants and functions, which implements the trait at the end of this file. A *model without a
 //! cluster*, such as a TLA+ module, has only states and actions. It implements the trait elsewhere,
@@ -53,6 +64,7 @@ pub trait System: Send + Sync {
     }
 
     /// Returns whether bounds from the command line apply to each of the system's profiles.
+    /// Otherwise they modify the default bounds, for a single search.
     fn bounds_are_for_all(&self) -> bool {
         false
     }
@@ -208,7 +220,8 @@ pub trait System: Send + Sync {
     }
 
     /// Returns whether a cluster of this size and with these settings must make progress while the
-    /// nodes in `gone` are gone for good. Simulations require the same.
+    /// nodes in `gone` are gone for good. `tribunal run` asks this, so that it demands the same
+    /// progress of real servers as a simulation does.
     fn does_without(&self, nodes: u8, gone: &[NodeId], settings: &[(&str, u8)]) -> bool {
         let _ = (nodes, gone, settings);
         false
@@ -227,7 +240,7 @@ pub trait System: Send + Sync {
         )))
     }
 
-    /// Serves stateright's explorer, unlike [`System::exploration`], until the process ends. Calls
+    /// Serves stateright's web explorer, which is not Tribunal's own, until the process ends. Calls
     /// `announce` with the address once that is known to be free; the port may be left to the
     /// operating system (`127.0.0.1:0`). Returns only on an error.
     ///
@@ -301,10 +314,11 @@ impl System for SystemSpec {
     }
 
     fn profiles(&self) -> Vec<Profile> {
-        match (self.profiles)() {
-            none if none.is_empty() => vec![Profile::new(WHOLE, self.default_bounds())],
-            some => some,
+        let own = (self.profiles)();
+        if own.is_empty() {
+            return vec![Profile::new(WHOLE, self.default_bounds())];
         }
+        own
     }
 
     fn bounds_are_for_all(&self) -> bool {
@@ -369,16 +383,20 @@ impl System for SystemSpec {
 
     fn use_workloads(&mut self, mut all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let bounds = (self.default_bounds)();
-        all.retain(|_| self.clients != Clients::None);
+        if self.clients == Clients::None {
+            all.clear();
+        }
         // Keep a workload if the system accepts the operations that it generates for seed 0.
         all.retain(|it| (self.build_for)(&bounds, None, &(it.draw)(0)).is_some());
-        let all = &*all.leak();
-        if !all.is_empty() {
-            // One `None` for each workload makes half of the simulations use the system's own plan.
-            let plans = all.iter().filter(|_| keeps_plan).map(|_| None);
-            self.workloads = all.iter().map(Some).chain(plans).collect::<Vec<_>>().leak();
+        let supported = &*all.leak();
+        if !supported.is_empty() {
+            // Each simulation picks a random element of `workloads`, and `None` stands for the
+            // system's own plan. So one `None` for each workload gives the plan half of them.
+            let plans = supported.iter().filter(|_| keeps_plan).map(|_| None);
+            let choices = supported.iter().map(Some).chain(plans);
+            self.workloads = choices.collect::<Vec<_>>().leak();
         }
-        all.iter().map(|workload| workload.name).collect()
+        supported.iter().map(|workload| workload.name).collect()
     }
 
     fn config(

@@ -5,8 +5,10 @@
 //! systems, so a search assumes that they are, and verifies that as it goes. Each try is an
 //! *attempt*. Another attempt follows in these cases, which `Attempts::run` tests in this order:
 //!
-//! 1. The search has skipped steps, such as the loss of a message, that show only in one part of a
-//!    state. Then a property has read that part. The next attempt does without this *shortcut*.
+//! 1. A property could notice a *shortcut*. For example, a search need not lose a message, because
+//!    it can just never deliver it. The two states differ only in the messages in flight, so that
+//!    is sound unless a property reads those. A search records which parts of a state its
+//!    properties read. If one reads the messages, the next attempt does without this shortcut.
 //! 2. The search has grown large, and some nodes look interchangeable. The next attempt uses
 //!    symmetry. If the nodes then behave differently after all, a further attempt does without it.
 //! 3. The search has dropped *dead* messages, which the system declares harmless forever. An
@@ -46,11 +48,12 @@ enum SymmetryUse {
 enum AttemptEnd {
     Final(Box<SearchOutcome>),
     /// The next attempt must use symmetry in this way.
-    Needs(SymmetryUse),
+    ChangeSymmetry(SymmetryUse),
     /// A dropped message could have had an effect, so the next attempt must keep all messages.
-    NeedsDeadMessages,
-    /// A property or a goal read these parts of a state, and could have noticed a shortcut.
-    Revealed(Parts),
+    KeepDeadMessages,
+    /// A property or a goal read these parts of a state, so the next attempt must take no shortcut
+    /// that affects them.
+    DropShortcuts(Parts),
 }
 
 /// The facts that earlier attempts have learnt about the system.
@@ -110,9 +113,9 @@ pub(crate) fn check_cluster(
                 outcome.report.time += time_before;
                 return Ok(*outcome);
             }
-            AttemptEnd::Needs(symmetry) => attempts.symmetry = symmetry,
-            AttemptEnd::NeedsDeadMessages => attempts.keep_dead_messages()?,
-            AttemptEnd::Revealed(read) => attempts.drop_shortcuts(read)?,
+            AttemptEnd::ChangeSymmetry(symmetry) => attempts.symmetry = symmetry,
+            AttemptEnd::KeepDeadMessages => attempts.keep_dead_messages()?,
+            AttemptEnd::DropShortcuts(read) => attempts.drop_shortcuts(read)?,
         }
         // All attempts share one time limit.
         time_before = began.elapsed();
@@ -169,7 +172,8 @@ impl Attempts<'_> {
         );
         let outcome = check.check(model, extras, progress);
 
-        // A violation was replayed without any reduction, so it needs no further attempt.
+        // The search has replayed any counterexample without reductions. So a violation is real
+        // even if a reduction was unsound, and needs no further attempt.
         let is_violated = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
 
         // Case 1: a property has read a part of the state that could reveal a shortcut.
@@ -178,11 +182,12 @@ impl Attempts<'_> {
             .filter(|_| !is_violated && outcome.is_ok())
         {
             self.abandoned_states += stats.judged_count();
-            return Ok(AttemptEnd::Revealed(read));
+            return Ok(AttemptEnd::DropShortcuts(read));
         }
 
         // Case 2: restart with symmetry if the probe found interchangeable nodes, or without
-        // symmetry if nodes that seemed interchangeable behaved differently.
+        // symmetry if nodes that seemed interchangeable behaved differently. A probe that has run
+        // finds either the renamings, or the reason why the nodes are not interchangeable.
         let finding = probe.and_then(|it| it.finding());
         let difference = symmetry.as_deref().and_then(Symmetry::difference);
         let next = match (&finding, difference) {
@@ -195,24 +200,26 @@ impl Attempts<'_> {
         };
         if let Some(next) = next {
             self.abandoned_states += stats.judged_count();
-            return Ok(AttemptEnd::Needs(next));
+            return Ok(AttemptEnd::ChangeSymmetry(next));
         }
 
         let mut outcome = outcome?;
-        // Case 3. A search that ended early proves nothing, so it needs no audit, unless a
-        // checkpoint lets a later process complete it. That process will not know which messages
-        // this one has dropped, so they must be audited here.
+        // Case 3: a dropped message has an effect. A search that ended early proves nothing, so it
+        // needs no audit, unless a checkpoint lets a later process complete it. That process will
+        // not know which messages this one has dropped, so they must be audited here.
         let is_given_up = outcome.report.is_cut_short && options.checkpoint.is_none();
         let needs_audit = !is_violated && !is_given_up;
         if needs_audit && audit.is_some_and(|it| it.finds_effect(&check.model)) {
-            return Ok(AttemptEnd::NeedsDeadMessages);
+            return Ok(AttemptEnd::KeepDeadMessages);
         }
 
-        // The searches that a default check generates share a total number of states. Such a search
-        // reports all other work as a *surcharge*, which includes its abandoned attempts.
+        // This attempt is the last. A default check limits the total work of the searches that it
+        // generates, in states. So such a search reports the work beyond its own states, as a
+        // *surcharge*. That includes its abandoned attempts.
         if extras.has_surcharge {
             outcome.surcharge += self.abandoned_states;
         }
+        // The report says that symmetry was used, or why it could not be.
         match &self.symmetry {
             SymmetryUse::Undecided => outcome.omissions.asymmetry = finding.and_then(Result::err),
             SymmetryUse::With(_) => _ = outcome.omissions.reductions.insert("symmetry"),
@@ -221,7 +228,8 @@ impl Attempts<'_> {
         Ok(AttemptEnd::Final(Box::new(outcome)))
     }
 
-    /// Chooses the form in which a node *holds* the messages that wait for a write to its disk.
+    /// Chooses the form in which a node *holds* the messages that wait for a write to its disk: as
+    /// sent, sorted by receiver, or as a set. The last two forms make more states equal.
     fn held_form(&self) -> HeldMessages {
         let bounds = self.options.bounds;
         let has_any_duplicates = bounds.get(Limit::Duplicates) == ANY;
@@ -242,7 +250,8 @@ impl Attempts<'_> {
 
     /// Makes the next attempt keep all messages, because a dead message was not harmless after all.
     fn keep_dead_messages(&mut self) -> CheckResult<()> {
-        // The saved search must go, or resuming it would find it complete.
+        // The saved search must go, or resuming it would find it complete. Later attempts save
+        // none.
         if let Some(file) = self.options.checkpoint.take() {
             Checkpoint::remove(&file)?;
         }
@@ -257,6 +266,7 @@ impl Attempts<'_> {
     /// Makes the next attempt avoid the shortcuts that a reader of these parts could notice.
     fn drop_shortcuts(&mut self, read: Parts) -> CheckResult<()> {
         self.lessons.read |= read;
+        // The saved search has taken those shortcuts, so the next attempt must not resume it.
         match &self.options.checkpoint {
             Some(file) => Checkpoint::remove(file),
             None => Ok(()),

@@ -9,17 +9,35 @@
 //!    breadth-first search. Every path is replayed without any cache before it is reported.
 //! 4. `report` gives each property and each goal its result.
 //!
+//! After `report` come its helpers, and the file ends with the lookups of names and `build_model`.
+//!
+//! # Repeated attempts
+//!
 //! A search skips states by *reductions*, and may find that one of them is unsound for this system.
 //! `attempts.rs` then repeats these steps, and passes in the `Lessons` about what to turn off. One
 //! such reduction drops *dead* messages, which the system declares harmless forever. A `DeadAudit`
 //! records the drops, and verifies the declaration afterwards.
 //!
-//! A *recovery property* is a liveness property. It demands that the cluster can still reach a good
-//! state once faults stop, which takes a small search, a *query*, from each state.
+//! # Generated searches
 //!
-//! A default check also *generates* searches, by adding events and settings to smaller ones.
-//! `SearchExtras` has their further options, and `SearchOutcome` returns the measurements by which
-//! the next searches are chosen.
+//! A system predefines some searches, its *profiles*. A default check also *generates* searches, by
+//! adding events and settings to smaller ones. `SearchExtras` has their further options, and
+//! `SearchOutcome` returns the measurements by which the next searches are chosen.
+//!
+//! # Results
+//!
+//! A search without a violation may still have shown nothing, so the report tells these apart:
+//!
+//! | a complete search finds | result | see |
+//! |---|---|---|
+//! | no violation of a property | holds | `properties` |
+//! | the same, but nothing could have violated it | not tested | `is_tested` |
+//! | a missed goal that these bounds should reach | not reached, which is invalid | `goals` |
+//! | any other missed goal | not tested | `goals` |
+//!
+//! A *recovery property* is a liveness property. It demands that the cluster can still reach a good
+//! state once faults stop, which takes a small search, a *query*, from each state. A query that
+//! stays undecided makes the verdict unknown.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -151,6 +169,7 @@ pub(crate) struct ClusterCheck<'a> {
     options: &'a CheckOptions,
     /// The seeded bug, the options, and the time at which the search began.
     pub(crate) run: CheckRun<'a>,
+    /// The model that replays paths. Each search of states works on a copy with its own counters.
     pub(crate) model: AnyModel,
     prefix: Option<PrefixRun>,
 }
@@ -167,6 +186,7 @@ struct PrefixRun {
 struct PathViolation {
     broken: Violation,
     replayed: StatePath,
+    /// True if no shorter path can lead to a violation.
     is_shortest: bool,
 }
 
@@ -250,8 +270,8 @@ impl<'a> ClusterCheck<'a> {
         self
     }
 
-    /// Returns a copy of the model for the depth-first search. Only this copy has the limit on
-    /// states, the audit, and the measurements for generated searches.
+    /// Returns a copy of the model for step 2, the search of all states. Only this copy has the
+    /// limit on states, the audit, and the measurements for generated searches.
     pub(super) fn main_model(
         &self,
         extras: &SearchExtras,
@@ -272,7 +292,9 @@ impl<'a> ClusterCheck<'a> {
             model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
         }
 
-        // The prefix has dropped dead messages too. `is_dead` reports each one to the audit.
+        // The prefix has dropped dead messages too, before there was an audit. So ask again about
+        // each message that it sent. `is_dead` is called only for its side effect, which reports a
+        // dead message to the audit.
         for sent in self.prefix_actions().flat_map(Action::sent) {
             let sent = model.intern(|cache| &cache.envelopes, (**sent).clone());
             model.is_dead(&sent, model.start.node(sent.to));
@@ -329,11 +351,11 @@ impl<'a> ClusterCheck<'a> {
         // overflow. The search counts as too deep instead.
         let repeats_too_often =
             |path: &mut ReplayPath| extras.is_trial && count_repeats(path) > TRIAL_REPEATS_MAX;
-        let dismissed = path.take_if(repeats_too_often);
-        if dismissed.is_some() {
+        let dismissed_path = path.take_if(repeats_too_often);
+        if dismissed_path.is_some() {
             end.stop = Some(Stop::Depth);
         }
-        let dismissed = dismissed.and_then(|path| self.model.verify_path(&path));
+        let dismissed = dismissed_path.and_then(|path| self.model.verify_path(&path));
 
         // Very long paths suggest infinitely many states. Try to name the value that keeps growing.
         if self.seems_endless(&end, &stats, depth_max)
@@ -343,6 +365,8 @@ impl<'a> ClusterCheck<'a> {
             return Err(CheckError::Endless { system, what });
         }
 
+        // The surcharge is the work that the number of states does not show, such as running
+        // handlers, converted to states.
         let surcharge = stats.surcharge();
         let violations = match path {
             Some(path) => self.violations(path, progress)?,
@@ -366,7 +390,8 @@ impl<'a> ClusterCheck<'a> {
         // A limit on states can end the search long before it reaches `depth_max`, so such a search
         // is suspicious at a lower depth. That does not apply with unlimited events, which make
         // long paths normal.
-        let is_deep = match stats.is_over_limit() && !self.options.bounds.has_unlimited() {
+        let has_too_many_states = stats.is_over_limit();
+        let is_deep = match has_too_many_states && !self.options.bounds.has_unlimited() {
             true => end.counts.depth > growth::SUSPICIOUS_DEPTH,
             false => end.counts.depth > depth_max,
         };
@@ -450,6 +475,8 @@ impl<'a> ClusterCheck<'a> {
         let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
             shortening.shorten(path, broken.property)
         });
+        // If the network is a set, every delivery counts as a duplicate. Keep only the duplicates
+        // that the violation needs.
         let short = match self.model.allows_set() {
             true => (self.model.fresh_copy()).without_needless_copies(short, broken.property),
             false => short,
@@ -479,13 +506,14 @@ impl<'a> ClusterCheck<'a> {
         let (replayed, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
         Ok(PathViolation {
             broken,
+            // Without a breadth-first search, that is known only of an empty path.
             is_shortest: replayed.steps.is_empty(),
             replayed,
         })
     }
 
-    /// Replays the counterexample of a seeded bug without the bug, as far as its steps are
-    /// possible. The report's hint compares the two paths.
+    /// Replays the counterexample of a seeded bug without the bug, and skips the steps that are
+    /// impossible there. The report's hint compares the two paths.
     fn replay_without_bug(&self, path: &StatePath) -> Option<(AnyModel, StatePath)> {
         // Without a seeded bug, there is nothing to compare.
         self.run.bug?;
@@ -523,6 +551,7 @@ impl<'a> ClusterCheck<'a> {
 
     /// Returns the result of each property and each goal.
     fn properties(&self, end: &SearchEnd, violations: &[PathViolation]) -> Vec<PropertyReport> {
+        // True if the search has visited all its states.
         let exhausted = end.stop.is_none() && violations.is_empty();
         let mut reports = Vec::new();
         for (name, about) in self.judged_properties() {
@@ -549,9 +578,7 @@ impl<'a> ClusterCheck<'a> {
             reports.push(report);
         }
 
-        // A goal may be out of reach within these bounds. To tell, compare with the predefined
-        // searches that have the same settings and prefix, and no more nodes and timeouts than this
-        // search. If one of those must reach a goal, so must this search.
+        // `goals` explains the comparable searches.
         let from = self.options.from.as_deref();
         let comparable = self.spec.comparable_searches(&self.options.bounds, from);
         reports.extend(self.goals(end, exhausted, &comparable));
@@ -579,11 +606,15 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports the goals. Each states the lowest bounds that it `needs`, such as one election.
     ///
-    /// - If the bounds are lower than that, the goal is left out.
-    /// - If the goal was missed although a comparable search has these bounds too, it is not
-    ///   reached, which makes the verdict invalid. `may_lack_timeouts` and `may_lack_room` are the
-    ///   exceptions.
-    /// - Any other missed goal may be out of reach, so it is only not tested.
+    /// The user's bounds may be too tight for a goal, and a miss then proves nothing. But the
+    /// predefined searches are known to reach their goals. Such a search is *comparable* if this
+    /// search can do all that it can: it has the same settings and prefix, and no more nodes and
+    /// timeouts. `comparable` has the bounds of those searches.
+    ///
+    /// - If the bounds of this search do not meet a goal's needs, the goal is left out.
+    /// - A missed goal is *not reached* if a comparable search meets its needs too. That makes the
+    ///   verdict invalid. `may_lack_timeouts` and `may_lack_room` are the exceptions.
+    /// - Any other missed goal is only *not tested*.
     fn goals(
         &self,
         end: &SearchEnd,
@@ -615,10 +646,11 @@ impl<'a> ClusterCheck<'a> {
 
     /// Returns whether this search may have too few timeouts for a goal.
     ///
-    /// A protocol that defines no searches gets generic ones. They run only on request, because a
-    /// default check generates wider ones. Generic searches are not tailored to the protocol, which
-    /// may need several timeouts to elect a leader before it does anything. So a miss is excused if
-    /// any of them allows more timeouts than this search.
+    /// A protocol that predefines no searches gets *generic* ones. They run only on request
+    /// (`is_on_request`), because a default check generates wider ones. They are not tailored to
+    /// the protocol, so they are not known to reach its goals. The protocol may need several
+    /// timeouts to elect a leader before it does anything. So a miss is excused if a generic search
+    /// for this goal allows more timeouts than this search.
     fn may_lack_timeouts(&self, needs: &[(Limit, u8)]) -> bool {
         let timers = self.options.bounds.get(Limit::Timers);
         let mut generic = (self.spec.profiles)()
@@ -637,15 +669,16 @@ impl<'a> ClusterCheck<'a> {
     /// Returns whether anything happened that could have contradicted the property.
     fn is_tested(&self, name: &str, end: &SearchEnd) -> bool {
         let mut properties = self.model.properties.iter();
-        let check = properties.find(|property| property.name == name);
-        match check.map(|property| property.check) {
-            Some(CheckKind::History(check)) => {
-                // Linearizability needs a result that could be wrong, such as a read's. Fail Means
-                // Never also needs a request that a node has refused, or left with an unknown
-                // outcome.
+        let property = properties.find(|property| property.name == name);
+        match property.map(|property| property.check) {
+            Some(CheckKind::History(kind)) => {
+                // Linearizability (`Order`) needs a result that could be wrong, such as a read's.
+                // The other kind, Fail Means Never, says that a refused operation never takes
+                // effect. That also needs a request that was refused, or had an unknown outcome.
                 let [has_result, has_failure] = self.model.system.answer_flags();
-                has_result && (has_failure || check == HistoryCheck::Order)
+                has_result && (has_failure || kind == HistoryCheck::Order)
             }
+            // This search has skipped the recovery properties.
             Some(CheckKind::Recoverable(_)) if self.model.recoveries.is_empty() => false,
             // No Stuck State is built in, so the system does not list it. If the system exempts
             // some states from it, it was tested only if some state had work left.
@@ -653,7 +686,8 @@ impl<'a> ClusterCheck<'a> {
                 end.coverage.has_owed_step
             }
             _ => {
-                // The prefix may have had an event that the bounds leave out.
+                // Any other property lists the events that it needs, such as a crash. The bounds
+                // must allow each, unless it has happened anyway, as it may in the prefix.
                 let is_met = |(limit, amount): &(Limit, u8)| {
                     self.options.bounds.get(*limit) >= *amount || self.is_limit_used(end, *limit)
                 };
@@ -664,7 +698,8 @@ impl<'a> ClusterCheck<'a> {
 
     /// Returns whether an event of this kind happened, in the search or in its prefix.
     fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
-        // `spent` lacks operations, because their bounds only set the length of the clients' plan.
+        // `coverage.spent` has the limits that some step has used up a unit of. Writes and reads
+        // are never there, because their limits only set the length of the clients' plan.
         if let Limit::Operations | Limit::Reads = limit {
             return (end.coverage.most_events.iter()).any(|events| events.get(limit) > 0);
         }
@@ -680,6 +715,7 @@ impl<'a> ClusterCheck<'a> {
     /// Returns the kinds of events that the system supports but that never happened.
     fn unused_limits(&self, end: &SearchEnd) -> Vec<Limit> {
         let can_happen = |limit: Limit| match limit {
+            // This limits the size of the network, and is no event.
             Limit::InFlight => false,
             Limit::Elections | Limit::Timers => self.spec.ever_allows(limit),
             _ => self.spec.lacks(limit).is_none(),
@@ -695,26 +731,18 @@ impl<'a> ClusterCheck<'a> {
         exhausted: bool,
         comparable: &[Bounds],
     ) -> Vec<PropertyReport> {
-        let count = |kind: ActionKind| {
-            let actions = end.coverage.actions.iter();
-            // If the network is a set, every delivery leaves a copy, so it was counted as a
-            // duplicate.
-            let is_copy = |other| (kind, other) == (ActionKind::Deliver, ActionKind::Duplicate);
-            let is_meant = |other| other == kind || (is_copy(other) && self.model.allows_set());
-            let searched = actions.filter(|(other, _)| is_meant(*other));
-            let searched: u64 = searched.map(|(_, count)| *count).sum();
-            let before = self.prefix_actions().filter(|action| action.kind() == kind);
-            searched + before.count() as u64
-        };
+        let count = |kind: ActionKind| self.count_actions(end, kind);
         // Report a goal if the bounds allow its event, and either the event happened or a
         // comparable search allows it too.
-        let goals = ACTION_GOALS.into_iter().filter(|(kind, _, nodes, limits)| {
-            let allows = |bounds: &Bounds| {
-                let mut needs = limits.iter().chain(&[Limit::Elections]);
-                *nodes <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
-            };
-            allows(&self.options.bounds) && (count(*kind) > 0 || comparable.iter().any(allows))
-        });
+        let goals = ACTION_GOALS
+            .into_iter()
+            .filter(|(kind, _, nodes_min, limits)| {
+                let allows = |bounds: &Bounds| {
+                    let mut needs = limits.iter().chain(&[Limit::Elections]);
+                    *nodes_min <= bounds.nodes && needs.all(|limit| bounds.get(*limit) > 0)
+                };
+                allows(&self.options.bounds) && (count(*kind) > 0 || comparable.iter().any(allows))
+            });
         let report = |(kind, name, _, _)| PropertyReport {
             action: Some(kind),
             ..PropertyReport::goal(name, ABOUT_ACTIONS, count(kind), exhausted)
@@ -722,6 +750,22 @@ impl<'a> ClusterCheck<'a> {
         goals.map(report).collect()
     }
 
+    /// Returns the number of actions of this kind, in the search and in its prefix.
+    fn count_actions(&self, end: &SearchEnd, kind: ActionKind) -> u64 {
+        // If the network is a set, every delivery leaves a copy, so it was counted as a duplicate.
+        let counts_duplicates_too = kind == ActionKind::Deliver && self.model.allows_set();
+        let is_meant = |other: ActionKind| {
+            other == kind || (counts_duplicates_too && other == ActionKind::Duplicate)
+        };
+
+        let actions = end.coverage.actions.iter();
+        let meant = actions.filter(|(other, _)| is_meant(*other));
+        let in_search: u64 = meant.map(|(_, count)| *count).sum();
+        let in_prefix = self.prefix_actions().filter(|action| action.kind() == kind);
+        in_search + in_prefix.count() as u64
+    }
+
+    /// Returns the checks of the recovery properties, with the results of their queries.
     fn recoveries(&self) -> impl Iterator<Item = &RecoveryCheck> {
         self.model.recoveries.iter().flatten().map(Arc::as_ref)
     }
@@ -781,7 +825,8 @@ fn with_timeout<T>(time: Duration, stats: &SearchStats, work: impl FnOnce() -> T
 /// The description of the goals that each kind of event happens.
 pub const ABOUT_ACTIONS: &str = "the search used what its bounds allow";
 
-/// A kind of action, its goal, and the nodes and the limits that it needs besides an election.
+/// The goals of `action_goals`. Each has a kind of action, the goal's name, the least number of
+/// nodes, and the limits that must be above 0. Every one also needs `Limit::Elections` above 0.
 const ACTION_GOALS: [(ActionKind, &str, u8, &[Limit]); 6] = {
     use {ActionKind::*, Limit::*};
     [
@@ -870,6 +915,7 @@ fn build_model(
     let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
     let only = known_property(options.property.as_deref(), spec.name, &names)?;
     let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
+    // Check the system's declarations of dead messages, unless an earlier attempt has refuted them.
     model.checks_dead_messages = lessons.trusts_dead_messages;
     // Turn off the reductions that the properties could notice, given the parts of a state that
     // they read.

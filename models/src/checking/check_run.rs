@@ -1,6 +1,9 @@
 //! The part of a search that is the same for models of clusters and for plain state spaces. It
 //! turns the options into the configuration of a search, and the end of the search into a report.
 //! `check.rs` and `clusterless/system.rs` use it.
+//!
+//! There are two configurations. `search_config` is for the main search. If that finds a violation,
+//! `search_shortest` looks for a shorter path to one, breadth first and within small limits.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -19,7 +22,7 @@ use crate::results::growth::depth_max;
 use crate::results::report::{PropertyReport, Report, Verdict};
 use crate::state::read_tracking::Parts;
 
-/// The usual time limit for each way of shortening a counterexample.
+/// The usual time limit for each attempt to shorten a counterexample, such as `search_shortest`.
 pub(crate) const SHORTENING_TIME_MAX: Duration = Duration::from_secs(2);
 /// The number of states that a search for a shortest path may visit even after its time is over, up
 /// to `SHORTENING_DEADLINE`. A small model's path thus does not depend on how busy the host is.
@@ -73,9 +76,11 @@ impl<'a> CheckRun<'a> {
         })
     }
 
-    /// Returns the configuration of the main search. `read` has the parts of a state that the
-    /// properties are known to read. A search skips only steps that change none of those parts, so
-    /// a checkpoint must record them.
+    /// Returns the configuration of the main search.
+    ///
+    /// `read` has the parts of a state that the properties are known to read. A search may skip
+    /// steps that change none of those parts, so `read` decides which states it visits. A
+    /// checkpoint records it, because a resumed search must skip the same steps.
     pub(crate) fn search_config(&self, read: Parts) -> CheckResult<SearchConfig> {
         let file = self.options.checkpoint.clone();
         let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options(read)));
@@ -150,7 +155,7 @@ impl<'a> CheckRun<'a> {
     }
 
     fn shortening_config(&self, actions_max: usize) -> SearchConfig {
-        let mine = self.limits();
+        let main_limits = self.limits();
         let deadline = Instant::now() + SHORTENING_DEADLINE;
         let memory = resident().map(|held| held + SHORTENING_MEMORY_MAX);
         SearchConfig {
@@ -160,9 +165,12 @@ impl<'a> CheckRun<'a> {
             actions_max: Some(actions_max),
             phase: Phase::Shortening,
             limits: Limits {
-                deadline: Some(mine.deadline.map_or(deadline, |mine| mine.min(deadline))),
+                deadline: Some(main_limits.deadline.map_or(deadline, |it| it.min(deadline))),
                 // The lower of the two limits, or the only one that is known.
-                memory: mine.memory.or(memory).min(memory.or(mine.memory)),
+                memory: main_limits
+                    .memory
+                    .or(memory)
+                    .min(memory.or(main_limits.memory)),
             },
             depth_max: u64::MAX,
             checkpoint: None,

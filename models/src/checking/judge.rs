@@ -7,8 +7,9 @@
 //!   allow. The rest of a state is its *core*. If the properties have read only the core, its
 //!   verdict is cached (`engine/cluster.rs`).
 //! - A state's predecessor was judged before, and was valid, or it would not have been expanded. So
-//!   only the nodes that the last action *touched* need to be judged. That requires the system to
-//!   *vouch* that a property of nodes reads no other nodes.
+//!   only the nodes that the last action *touched* need to be judged. That is sound only if a
+//!   property of one or two nodes reads no other node. So it is done only for a system that
+//!   *vouches* for this (`is_vouched_for`).
 //!
 //! Properties of single steps and of the clients' history are checked during a step, which leaves
 //! its violation in `state.broken`.
@@ -73,13 +74,13 @@ impl AnyModel {
 
     /// Returns the first violation in a state, if any.
     pub(crate) fn judge(&self, state: &AnyCluster) -> Option<Violation> {
-        self.judge_all(state, |_| true)
+        self.first_violation(state, |_| true)
     }
 
     /// Like [`AnyModel::judge`], but without the liveness properties (`Recoverable`). They are
     /// costly: each searches for a path without faults from this state to a good one.
     pub(crate) fn judge_invariants(&self, state: &AnyCluster) -> Option<Violation> {
-        self.judge_all(state, |check| !matches!(check, CheckKind::Recoverable(_)))
+        self.first_violation(state, |check| !matches!(check, CheckKind::Recoverable(_)))
     }
 
     /// Like [`AnyModel::judge_invariants`], but returns all violations.
@@ -94,7 +95,11 @@ impl AnyModel {
     }
 
     /// Returns the first violation among the properties that `which` selects.
-    fn judge_all(&self, state: &AnyCluster, which: fn(&CheckKind) -> bool) -> Option<Violation> {
+    fn first_violation(
+        &self,
+        state: &AnyCluster,
+        which: fn(&CheckKind) -> bool,
+    ) -> Option<Violation> {
         if let Some(broken) = state.broken() {
             return Some(broken.clone());
         }
@@ -106,7 +111,8 @@ impl AnyModel {
         broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
     }
 
-    /// Evaluates the property at `index` in a state.
+    /// Evaluates the property at `index` of this search's list in a state. That list lacks the
+    /// optional properties, so the system knows the property by another number, `property.index`.
     pub(crate) fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
         let property = &self.properties[index];
         if !self.checks_property(property.name) {
@@ -134,16 +140,17 @@ impl AnyModel {
                 // a failing pair is judged again to get its reason.
                 let touched =
                     |(a, b): &(NodeId, NodeId)| state.is_touched(*a) || state.is_touched(*b);
-                let mut wrong = node_pairs(state.size())
+                let mut violating = node_pairs(state.size())
                     .filter(touched)
                     .filter(|(a, b)| !self.is_pair_valid(property.index, state, *a, *b));
-                wrong.find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err())
+                violating.find_map(|(a, b)| system.judge(property.index, state, &[a, b]).err())
             }
         };
         why.map(|why| Violation::new(property.name, why))
     }
 
-    /// Evaluates a property of two nodes, and caches the result by their states.
+    /// Evaluates a property of two nodes, and caches the result by their states. `index` is the
+    /// system's number for the property.
     fn is_pair_valid(&self, index: usize, state: &AnyCluster, a: NodeId, b: NodeId) -> bool {
         let judge = || self.system.judge(index, state, &[a, b]).is_ok();
         let Some(cache) = &self.cache else {
@@ -164,8 +171,8 @@ impl AnyModel {
 /// (`erased/typed/observe.rs`). Comparing the modes shows which property a history violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryMode {
-    /// Linearizability: leave out failed operations. This verifies
-    /// [`crate::clients::History::is_linearizable`].
+    /// Linearizability: leave out failed operations. This is the slow counterpart of the
+    /// incremental [`crate::clients::History::is_linearizable`].
     Strict,
     /// Treat failed operations as still open. If only this explains a history, one of them took
     /// effect.

@@ -8,13 +8,15 @@
 //!
 //! A query tries the cheap way first:
 //!
-//! 1. [`calm`] tries the paths on which all messages arrive and all disk writes complete before
-//!    each timeout. It may use any number of timeouts. It can find a path, but not exclude one.
+//! 1. [`calm`] tries the *calm* paths, on which all messages arrive and all disk writes complete
+//!    before each timeout. It may use any number of timeouts. If it finds none, that proves
+//!    nothing.
 //! 2. [`exhaustive`] tries all paths with one timeout of each kind, then two, up to the *grant*:
 //!    the bounds that the property states for a recovery. If it finds no path either, the property
 //!    is violated.
 //!
-//! So the grant only limits the effort for a refutation. A calm path counts even if it is longer.
+//! So a violation means that there is no path within the grant, and no calm path of any length was
+//! found. A calm path with more timeouts than the grant still satisfies the property.
 //!
 //! A property can also forbid a path, if `Recovery::exists` is false. Only the exhaustive search
 //! runs then.
@@ -40,7 +42,8 @@
 //!   a lost one. But a recovery path could still deliver it. So with lossy links, each query starts
 //!   with an empty network. That is the worst case, because a path need not deliver any message.
 //!   Other links lose messages only in explicit steps, so their messages stay. A property that
-//!   forbids a path starts with an empty network too, so it is not judged with messages in flight.
+//!   forbids a path starts with an empty network too. There, that is the mildest case: the query
+//!   misses a forbidden path that needs one of those messages.
 //! - `no_ops` and `dead` skip deliveries that have no effect. Such a delivery only removes a
 //!   message from an unordered network, and nothing waits for that.
 //! - `timers` skips expiries that have no effect. They only use up the bounds of the main search,
@@ -115,8 +118,9 @@ pub(crate) struct RecoveryCheck {
     shares_cache: bool,
     /// For the hash of each decided state, whether a recovery path exists.
     known: Arc<ShardedMap<bool>>,
-    /// The verdicts of the start states without a calm path. The search for a shorter
-    /// counterexample asks for them repeatedly.
+    /// The verdicts of the start states from which neither search has found a path. `known` is not
+    /// enough for those, because it does not say whether the calm search has failed too. The search
+    /// for a shorter counterexample asks for them repeatedly.
     hard_cases: Arc<ShardedMap<PathVerdict>>,
     queries: AtomicU64,
     undecided_queries: AtomicU64,
@@ -127,8 +131,8 @@ pub(crate) struct RecoveryCheck {
     /// The states of costly queries that the main search has not counted yet. See
     /// `FREE_STATES_MAX`.
     uncharged_states: AtomicU64,
-    /// The parts of states that the property has read. The main search must not skip states that
-    /// differ in these parts.
+    /// The parts of states that the property has read. The main search turns off each shortcut that
+    /// affects one of these parts, because a state that it skips could get another verdict.
     read: AtomicU16,
     /// A description of the first state that stayed undecided.
     first_undecided: OnceLock<String>,
@@ -188,6 +192,7 @@ impl AnyModel {
 
 /// Returns the bounds of a recovery path: the grant, with no faults and no limit on messages.
 fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
+    // For this one limit, 0 means that there is none.
     let bounds = (rules.grant)(bounds).with(Limit::InFlight, 0);
     let limits = ZERO_LIMITS.into_iter();
     limits.fold(bounds, |bounds, limit| bounds.with(limit, 0))
@@ -274,13 +279,15 @@ impl RecoveryCheck {
             Some(_) | None => {}
         }
 
-        let known = self.hard_cases.get(hash);
-        let Some(verdict) = known.or_else(|| self.search(&start, hash, &is_stopped)) else {
+        let earlier_verdict = self.hard_cases.get(hash);
+        let Some(verdict) = earlier_verdict.or_else(|| self.search(&start, hash, &is_stopped))
+        else {
             return PathVerdict::Undecided;
         };
         if verdict == PathVerdict::Undecided {
             self.undecided_queries.fetch_add(1, Ordering::Relaxed);
-            self.first_undecided.get_or_init(|| self.describe(state));
+            self.first_undecided
+                .get_or_init(|| self.describe_nodes(state));
         }
         verdict
     }
@@ -312,8 +319,12 @@ impl RecoveryCheck {
         PathVerdict::Violated
     }
 
-    /// Searches for a path, usually first among the calm paths and then among all. Returns `None`
-    /// if the search was stopped from outside.
+    /// Searches for a path. Returns `None` if the search was stopped from outside.
+    ///
+    /// 1. Try the calm paths, unless they have often failed for this system.
+    /// 2. Try all paths within the grant.
+    /// 3. Try the calm paths, if step 1 was skipped.
+    /// 4. Conclude that there is no path. If step 2 was cut short, the query is undecided instead.
     fn search(
         &self,
         start: &AnyCluster,
@@ -365,6 +376,7 @@ impl RecoveryCheck {
         Some(verdict)
     }
 
+    /// Notes the states of a query for `charge`, if there are more than `FREE_STATES_MAX`.
     fn note_cost(&self, states: u64) {
         if states > FREE_STATES_MAX {
             self.uncharged_states.fetch_add(states, Ordering::Relaxed);
@@ -417,7 +429,7 @@ impl RecoveryCheck {
         })
     }
 
-    fn describe(&self, state: &AnyCluster) -> String {
+    fn describe_nodes(&self, state: &AnyCluster) -> String {
         let lines = state.nodes().map(|node| {
             let stopped = if state.is_halted(node) {
                 " (stopped)"
@@ -489,7 +501,8 @@ impl RecoveryCheck {
             start = self.restart_halted(start);
         }
         start.reset_budget(&self.model.settings.bounds);
-        // Nothing depends on this flag from here on, so give it one value in all states.
+        // No recovery path depends on this flag. With one value for it, states that differ only
+        // there share their result.
         start.had_faults = true;
         // `touched` marks the nodes that the last action changed. No action leads to this state, so
         // no node may be skipped.

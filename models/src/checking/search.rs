@@ -1,5 +1,17 @@
-//! Runs a search on one of the two engines, stateright or Tribunal's own `compact`. Enforces the
-//! search's limits, and reports how it ended.
+//! Runs one search, enforces its limits, and reports how it ended.
+//!
+//! `search` takes a `SearchModel`, which is the state space, and starts one of three kinds of
+//! `RunningSearch`:
+//!
+//! | order | engine | type |
+//! |---|---|---|
+//! | depth-first | `compact`, Tribunal's own | `CompactSearch` |
+//! | depth-first | stateright | `HashedModel`, which spares stateright most of its hashing |
+//! | breadth-first | always stateright | `BreadthFirstSearch` |
+//!
+//! `supervise` then reports the `Progress` until the threads end, and returns a `SearchEnd`. To
+//! stop a search at a limit, it sets a flag in the shared `SearchStats`. The model then offers no
+//! more actions, so the threads run out of work.
 //!
 //! stateright calls a search done even after a time-out, and ignores panics of threads that nobody
 //! joins. Here a search is exhaustive only if every thread ended normally and no limit was reached.
@@ -36,15 +48,18 @@ pub(crate) struct SearchConfig {
     pub(crate) engine: Engine,
     pub(crate) order: Order,
     pub(crate) threads: usize,
-    /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread. With several, one
-    /// could reach a state by a longer path first, and the limit would then hide its successors.
+    /// Makes [`Order::BreadthFirst`] skip all paths with more actions. This is only sound with one
+    /// thread. With several, a thread could reach a state by a longer path first, and the limit
+    /// would then hide its successors.
     pub(crate) actions_max: Option<usize>,
     /// The phase that progress reports show.
     pub(crate) phase: Phase,
     /// The limits on time and memory.
     pub(crate) limits: Limits,
-    /// The limit on the length of a path. A longer path means that the state space is infinite.
+    /// The length of a path at which the whole search gives up. It is far more than the bounds can
+    /// explain, so a longer path suggests that the state space is infinite.
     pub(crate) depth_max: u64,
+    /// Saves the search, so that it can be resumed.
     pub(crate) checkpoint: Option<Checkpoint>,
     /// The place for the fingerprints of visited states once memory is short.
     pub(crate) spill: Option<SpillConfig>,
@@ -79,7 +94,8 @@ pub(crate) trait SearchModel:
     + Sync
     + 'static
 {
-    /// An action in terms that also identify it in other states.
+    /// An action in a form that can be replayed in another state. For example, it names the message
+    /// that it delivers, and not that message's position in the network.
     type Step;
 
     /// One thread's own counters, and any results that it remembers, such as recent verdicts.
@@ -148,7 +164,7 @@ pub(crate) trait SearchModel:
 
 /// A search whose threads are running, on any engine.
 pub(crate) trait RunningSearch<M: SearchModel> {
-    /// Takes the handles of the threads that were not returned yet.
+    /// Hands over the handles of the search's threads, each only once.
     fn threads(&mut self) -> Vec<JoinHandle<()>>;
 
     fn counts(&self) -> StateCounts;
@@ -176,8 +192,10 @@ pub(crate) trait RunningSearch<M: SearchModel> {
 
 #[derive(Clone, Copy)]
 pub(crate) struct StateCounts {
+    /// The number of states that were reached, including repeats.
     pub(crate) generated: u64,
     pub(crate) unique: u64,
+    /// The length of the longest path so far.
     pub(crate) depth: u64,
 }
 
@@ -309,9 +327,9 @@ fn supervise<M: SearchModel>(
             is_unkept: search.save_error().is_some(),
         });
         let asked = flow.is_break().then_some(Stop::Asked);
-        let deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
+        let too_deep = (counts.depth > config.depth_max).then_some(Stop::Depth);
         // Keep the first reason, and keep looping until the threads have ended.
-        stop = stop.or(limit).or(asked).or(deep);
+        stop = stop.or(limit).or(asked).or(too_deep);
         if stop.is_some() {
             stats.set_stopped(true);
         }

@@ -1,12 +1,17 @@
-//! Wraps any `stateright::Model` as a model without a cluster.
+//! Lets `tribunal check` search any `stateright::Model` that a user has written. Such a *foreign*
+//! model has no nodes or network that Tribunal knows of. So it becomes a `StateSpace`, which has
+//! only one initial state, actions, invariants and goals:
 //!
 //! | in stateright | here |
 //! |---|---|
 //! | several initial states | a first step that picks one |
 //! | `within_boundary`, an action without a successor | no action |
 //! | `always`, `sometimes` | an invariant, a goal |
-//! | `eventually` | a state notes the ones that its path has not met; none may be left where it ends |
+//! | `eventually` | an invariant: a state without actions must have had the condition true on its path |
 //! | a panic | a state that violates *No Panic* |
+//!
+//! For `eventually`, each state remembers which of these conditions its path has not met yet. That
+//! is part of the state, so two paths to one state of the model may give two states here.
 //!
 //! Stateright asks little of states and actions, not even `Clone` or `Eq`. So an action is
 //! represented by its index and its successor, and states are compared by their hashes, as in
@@ -59,15 +64,18 @@ where
     })
 }
 
+/// The `StateSpace` of a model. The `Arc` lets it be cloned, although the model may not be `Clone`.
 struct ForeignSpace<M: Model>(Arc<ForeignModel<M>>);
 
-/// A stateright model, with its properties sorted and its initial states judged.
+/// A stateright model, with its properties split into invariants and goals.
 struct ForeignModel<M: Model> {
     model: M,
     /// The `always` and `eventually` properties.
     invariants: Vec<Property<M>>,
     goals: Vec<Property<M>>,
+    /// The initial states.
     starts: Vec<ForeignState<M::State>>,
+    /// The most steps of a path, or 0 for no bound.
     depth: u8,
 }
 
@@ -76,6 +84,7 @@ enum ForeignState<S> {
     Root,
     /// A state within the model's boundary.
     Within(Arc<Judged<S>>),
+    /// The model's code has panicked with this message.
     Panicked(Arc<str>),
 }
 
@@ -83,14 +92,16 @@ enum ForeignState<S> {
 /// that a panic in a property becomes a state too.
 struct Judged<S> {
     state: S,
-    /// A bit set of the invariants that are false here, or for `eventually` on the whole path.
+    /// A bit for each invariant. For `always`, it is set if the condition is false in this state.
+    /// For `eventually`, it is set if the condition was false in every state of the path so far.
     unmet: u64,
     /// A bit set of the goals that the state reaches.
     reached: u64,
 }
 
 struct ForeignAction<S> {
-    /// The index among the model's actions, or among the initial states.
+    /// The index among the model's actions, or among the initial states. `usize::MAX` if the model
+    /// panicked while it listed its actions.
     number: usize,
     successor: ForeignState<S>,
 }
@@ -145,14 +156,14 @@ impl<M: Model<State: Hash>> ForeignModel<M> {
     }
 
     fn add_actions(&self, from: &Judged<M::State>, actions: &mut Vec<ForeignAction<M::State>>) {
-        let mut own = Vec::new();
+        let mut of_model = Vec::new();
         // If listing the actions panics, offer one artificial action that leads to the panic.
-        if let Err(panic) = catch_panic(|| self.model.actions(&from.state, &mut own)) {
+        if let Err(panic) = catch_panic(|| self.model.actions(&from.state, &mut of_model)) {
             let (number, successor) = (usize::MAX, ForeignState::Panicked(panic.into()));
             return actions.push(ForeignAction { number, successor });
         }
 
-        for (number, action) in own.into_iter().enumerate() {
+        for (number, action) in of_model.into_iter().enumerate() {
             let successor = catch_panic(|| {
                 let next = self.model.next_state(&from.state, action)?;
                 (self.model.within_boundary(&next)).then(|| self.judged(next, from.unmet))
@@ -221,20 +232,22 @@ where
         let model = &self.0.model;
         // Only the action's index was kept, so list the actions again.
         let text = catch_panic(|| {
-            let mut own = Vec::new();
-            model.actions(&before.state, &mut own);
-            own.get(action.number).map(|it| model.format_action(it))
+            let mut of_model = Vec::new();
+            model.actions(&before.state, &mut of_model);
+            of_model
+                .get(action.number)
+                .map(|it| model.format_action(it))
         });
         (text.ok().flatten()).unwrap_or_else(|| "the model lists its actions".to_owned())
     }
 
     fn invariants(&self) -> Vec<NamedCheck> {
-        let own = self.0.invariants.iter().map(|it| match it.expectation {
+        let of_model = self.0.invariants.iter().map(|it| match it.expectation {
             Expectation::Eventually => (it.name, "it becomes true on every path that ends"),
             _ => (it.name, "it is true in every state"),
         });
         // The last invariant is No Panic.
-        own.chain([BUILT_IN[0]]).collect()
+        of_model.chain([BUILT_IN[0]]).collect()
     }
 
     fn judge(&self, invariant: usize, state: &Self::State) -> Judgement {
@@ -289,7 +302,7 @@ fn lines_of(text: &str) -> Vec<String> {
             Some(inner) if inner.contains('{') => {
                 let items = debug_items(inner).into_iter().enumerate();
                 lines
-                    .extend(items.map(|(place, item)| format!("{name}[{place}]: {}", item.trim())));
+                    .extend(items.map(|(index, item)| format!("{name}[{index}]: {}", item.trim())));
             }
             _ => lines.push(format!("{name}: {value}")),
         }

@@ -39,10 +39,12 @@ pub(super) trait StateSpace: Clone + Send + Sync + 'static {
 
     fn initial(&self) -> Self::State;
 
+    /// Appends the actions that are enabled in a state.
     fn actions(&self, state: &Self::State, actions: &mut Vec<Self::Action>);
 
     fn next(&self, state: &Self::State, action: &Self::Action) -> Self::State;
 
+    /// The category under which the report counts an action.
     fn kind(action: &Self::Action) -> ActionKind;
 
     /// Describes a state as lines. Paths show the lines that change.
@@ -52,10 +54,12 @@ pub(super) trait StateSpace: Clone + Send + Sync + 'static {
 
     fn invariants(&self) -> Vec<NamedCheck>;
 
+    /// Checks the invariant with this index in `invariants`.
     fn judge(&self, invariant: usize, state: &Self::State) -> Judgement;
 
     fn goals(&self) -> Vec<NamedCheck>;
 
+    /// Checks the goal with this index in `goals`.
     fn is_reached(&self, goal: usize, state: &Self::State) -> bool;
 
     /// The limit on the actions of a path, if the model has such a bound.
@@ -116,14 +120,14 @@ impl<P: StateSpace> PlainSearch<P> {
         }
     }
 
-    /// The invariants that are checked, each with its index. No Panic is always among them, because
-    /// a panic cuts a search short.
+    /// The invariants that are checked, each with its index. The invariant "No Panic" is among them
+    /// even with `only`, because a panic cuts a search short.
     pub(super) fn judged_properties(&self) -> impl Iterator<Item = (usize, NamedCheck)> {
         let all = self.invariants.iter().copied().enumerate();
         all.filter(|(_, (name, _))| *name == NO_PANIC || self.only.is_none_or(|only| only == *name))
     }
 
-    fn judge(&self, state: &P::State) -> Option<Violation> {
+    fn first_violation(&self, state: &P::State) -> Option<Violation> {
         self.judged_properties().find_map(|(index, (name, _))| {
             let why = self.model.judge(index, state).err()?;
             Some(Violation::new(name, why))
@@ -135,7 +139,8 @@ impl<P: StateSpace> PlainSearch<P> {
         (0..self.goals.len()).filter(|goal| self.model.is_reached(*goal, state))
     }
 
-    /// Judges and counts a state. Returns whether it is valid.
+    /// Evaluates and counts a state, as the single property that stateright gets. Returns whether
+    /// the state is valid.
     fn judge_and_count(&self, state: &P::State) -> bool {
         // The search is ending anyway. `false` would report a violation.
         if self.stats.is_stopped() {
@@ -149,7 +154,8 @@ impl<P: StateSpace> PlainSearch<P> {
     fn evaluate(&self, state: &P::State) -> StateVerdict {
         let reached = self.reached_goals(state);
         StateVerdict {
-            is_valid: self.judge(state).is_none(),
+            is_valid: self.first_violation(state).is_none(),
+            // One bit for each goal.
             goals: reached.fold(0, |bits, index| bits | 1 << index),
             // This field is about liveness properties, which a plain model does not have.
             queries: 0,
@@ -177,7 +183,7 @@ impl<P: StateSpace> PlainSearch<P> {
                 ..self.path_step(&before, action, &state)
             });
         }
-        Some((self.judge(&state)?, path))
+        Some((self.first_violation(&state)?, path))
     }
 
     fn path_step(&self, before: &P::State, action: &P::Action, after: &P::State) -> PathStep {
@@ -198,6 +204,7 @@ impl<P: StateSpace> PlainSearch<P> {
     }
 }
 
+// A state in `explore` is the pair of the search and one of its states.
 impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
     fn actions(&self) -> Vec<String> {
         let (plain, state) = self;
@@ -213,7 +220,7 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
         let step = ExploredStep {
             action: described.action,
             changes: described.changes,
-            broken: Vec::from_iter(plain.judge(&after)),
+            broken: Vec::from_iter(plain.first_violation(&after)),
             ..ExploredStep::default()
         };
         Some((step, Arc::new((plain.clone(), after))))
@@ -221,7 +228,8 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
 
     /// There are no nodes, so `explore` shows the lines of the state's description in their place.
     fn nodes(&self) -> Vec<String> {
-        self.0.model.describe(&self.1)
+        let (plain, state) = self;
+        plain.model.describe(state)
     }
 
     fn describe(&self) -> StateView {
@@ -229,7 +237,7 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
         let reached = plain.reached_goals(state);
         StateView {
             reached: reached.map(|goal| plain.goals[goal].0).collect(),
-            broken: Vec::from_iter(plain.judge(state)),
+            broken: Vec::from_iter(plain.first_violation(state)),
             ..StateView::default()
         }
     }
@@ -237,10 +245,13 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
     /// Finds a shortest path to `target`, which names a goal to reach or an invariant to violate.
     fn search(&self, target: &'static str, _: &Bounds, control: &SearchControl) -> PathSearch {
         let (mut plain, state) = self.clone();
+        // Check no other invariant than `target`. If that is a goal, no invariant has its name. In
+        // both cases, a panic ends the path too.
         plain.only = Some(target);
         let is_target = |it: &SaltedState<_>| {
             let mut reached = plain.reached_goals(&it.state);
-            plain.judge(&it.state).is_some() || reached.any(|goal| plain.goals[goal].0 == target)
+            plain.first_violation(&it.state).is_some()
+                || reached.any(|goal| plain.goals[goal].0 == target)
         };
         let start = SaltedState { salt: 0, state };
         shortest_path(

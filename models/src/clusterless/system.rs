@@ -1,5 +1,16 @@
 //! Checks a model without a cluster, and builds its report. Such a model is a plain state space,
 //! such as a TLA+ module or a user's `stateright::Model`.
+//!
+//! `ClusterlessSystem` makes the model look like any other `System`, one without prefixes, faults
+//! or simulations. The real work is in `search`: it builds the model, visits its states with
+//! `search_all`, and shortens a counterexample.
+//!
+//! Two different limits apply to the length of a path:
+//!
+//! - `actions_max` is the user's bound, `--set depth=N`. A search that reaches it is complete
+//!   within that bound.
+//! - `depth_max` is the engine's guard against an infinite model. A search that reaches it gives
+//!   up, with `Stop::Depth`.
 
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
@@ -25,13 +36,14 @@ use crate::results::report::{PropertyKind, PropertyReport, PropertyResult, Repor
 use crate::simulate::{self, OnSimProgress, SimulateOptions};
 use crate::state::read_tracking::Parts;
 
-/// The name of the bound on the actions of a path.
+/// The name of the user's bound on the actions of a path.
 pub(super) const DEPTH: &str = "depth";
 
 /// The limit on the states of a model with very long paths, unless the user has set a time limit.
 /// An infinite model would otherwise fill the memory.
 const DEEP_STATES_MAX: u64 = 5_000_000;
 
+/// Builds the model from the bounds and the name of a seeded bug.
 type Builder<P> = Box<dyn Fn(&Bounds, Option<&'static str>) -> P + Send + Sync>;
 
 /// A model without a cluster, as a `System` that commands can check and explore.
@@ -68,10 +80,9 @@ impl<P: StateSpace> ClusterlessSystem<P> {
         }
 
         let names = Vec::from_iter(model.invariants().into_iter().map(|(name, _)| name));
-        let only = known_property(options.property.as_deref(), self.name, &names)?;
-        // `only` is the single property to check, if the user named one. The salt varies the
-        // fingerprints.
-        Ok((run, PlainSearch::new(model, only, options.salt)))
+        let only_property = known_property(options.property.as_deref(), self.name, &names)?;
+        // The salt varies the fingerprints.
+        Ok((run, PlainSearch::new(model, only_property, options.salt)))
     }
 
     /// Rejects the bounds that only apply to clusters.
@@ -84,30 +95,31 @@ impl<P: StateSpace> ClusterlessSystem<P> {
         }
 
         let limit = Limit::ALL.into_iter().find(|limit| bounds.get(*limit) > 0);
-        let Some(lacking) = limit.map(Limit::name).or(bounds.drift.map(|_| "clocks")) else {
+        let Some(unsupported) = limit.map(Limit::name).or(bounds.drift.map(|_| "clocks")) else {
             return Ok(());
         };
         let why = match self.has_nodes {
-            true => format!("{system} has no {lacking}; its only bound is --nodes"),
-            false => format!("{system} has no {lacking}; its only bound is --set {DEPTH}=N"),
+            true => format!("{system} has no {unsupported}; its only bound is --nodes"),
+            false => format!("{system} has no {unsupported}; its only bound is --set {DEPTH}=N"),
         };
         Err(CheckError::Bounds(why))
     }
 }
 
-/// Visits every state within the model's bound on depth, if it has one.
+/// Visits every state within the user's bound on depth, if there is one. Returns the summary of the
+/// search, and the path to a violation if it found one.
 fn search_all<P: StateSpace>(
     plain: &PlainSearch<P>,
     (run, options): (&CheckRun<'_>, &CheckOptions),
     progress: OnProgress<'_>,
 ) -> SearchOutput<PlainSearch<P>> {
+    // Only searches of clusters track which parts of a state the properties read.
+    let parts_read = Parts::NONE;
     let breadth_first = || {
         CheckResult::Ok(SearchConfig {
             order: Order::BreadthFirst,
-            // `Parts::NONE`: only searches of clusters track which parts of a state the properties
-            // read.
             depth_max: u64::MAX,
-            ..run.search_config(Parts::NONE)?
+            ..run.search_config(parts_read)?
         })
     };
     let needs_disk = options.checkpoint.is_some() || options.spill.is_some();
@@ -128,26 +140,27 @@ fn search_all<P: StateSpace>(
         return search(plain.fresh_copy(), config, progress);
     }
 
-    let config = run.search_config(Parts::NONE)?;
-    let (end, path) = search(plain.fresh_copy(), config, progress)?;
-    if end.stop != Some(Stop::Depth) || path.is_some() || needs_disk {
-        return Ok((end, path));
+    let config = run.search_config(parts_read)?;
+    let (summary, path) = search(plain.fresh_copy(), config, progress)?;
+    if summary.stop != Some(Stop::Depth) || path.is_some() || needs_disk {
+        return Ok((summary, path));
     }
 
-    // The paths grew too long, so try breadth first. A finite model can have long paths too, and an
-    // infinite model may fail near its start.
-    let mut is_endless = false;
-    let (mut end, path) = search(plain.fresh_copy(), breadth_first()?, &mut |now| {
-        is_endless |= options.timeout.is_none() && now.states_unique > DEEP_STATES_MAX;
-        match is_endless {
+    // The engine's guard has stopped the search. But a finite model can have long paths too, and an
+    // infinite model may have a violation near its start. So try again, breadth first and without
+    // that guard. `DEEP_STATES_MAX` takes its place.
+    let mut has_too_many_states = false;
+    let (mut summary, path) = search(plain.fresh_copy(), breadth_first()?, &mut |now| {
+        has_too_many_states |= options.timeout.is_none() && now.states_unique > DEEP_STATES_MAX;
+        match has_too_many_states {
             true => ControlFlow::Break(()),
             false => progress(now),
         }
     })?;
-    if is_endless {
-        end.stop = Some(Stop::Depth);
+    if has_too_many_states {
+        summary.stop = Some(Stop::Depth);
     }
-    Ok((end, path))
+    Ok((summary, path))
 }
 
 impl<P: StateSpace> System for ClusterlessSystem<P> {
@@ -180,7 +193,7 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
     }
 
     fn properties(&self) -> Vec<AboutProperty> {
-        // A check reports a model that cannot be built.
+        // If the model cannot be built, list nothing. `check` reports that error.
         let model = catch_panic(|| (self.build)(&self.default_bounds(), None));
         model.map_or(Vec::new(), |model| {
             AboutProperty::list(model.invariants().into_iter(), model.goals().into_iter())
@@ -207,27 +220,29 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
         progress: OnProgress<'_>,
     ) -> CheckResult<SearchOutcome> {
         let (run, plain) = self.build_model(options)?;
-        let (end, path) = search_all(&plain, (&run, options), progress)?;
-        let exhausted = end.stop.is_none() && path.is_none();
-        let always = |(_, (name, about))| PropertyReport::always(name, about, exhausted);
+        let (summary, path) = search_all(&plain, (&run, options), progress)?;
+        let has_visited_all = summary.stop.is_none() && path.is_none();
+        let always = |(_, (name, about))| PropertyReport::always(name, about, has_visited_all);
         let mut properties: Vec<_> = plain.judged_properties().map(always).collect();
 
         if let Some(path) = path {
             // Prefer a shortest counterexample, if one is found in time.
-            let (_, nearest) = run.search_shortest(plain.fresh_copy(), path.len(), progress)?;
-            let walk = plain.replay(nearest.as_ref().unwrap_or(&path));
-            let (broken, steps) = walk.ok_or_else(replay_error)?;
+            let (_, shortest_path) =
+                run.search_shortest(plain.fresh_copy(), path.len(), progress)?;
+            let replayed = plain.replay(shortest_path.as_ref().unwrap_or(&path));
+            let (broken, steps) = replayed.ok_or_else(replay_error)?;
             let reports = properties.iter_mut();
             for report in reports.filter(|it| it.name == broken.property) {
-                report.set_violation(broken.why.clone(), steps.clone(), nearest.is_some());
+                report.set_violation(broken.why.clone(), steps.clone(), shortest_path.is_some());
             }
         }
 
-        // `depth` counts states, not actions. So it exceeds the bound as soon as a path has used
-        // all its actions.
-        let is_cut = (plain.model.actions_max()).is_some_and(|most| end.counts.depth > most as u64);
-        for ((name, about), count) in plain.goals.iter().zip(&end.coverage.goals) {
-            let mut goal = PropertyReport::goal(name, about, *count, exhausted);
+        // Find out whether a path has used all the actions that the user's bound allows. The depth
+        // counts the states of a path, which are one more than its actions.
+        let is_cut =
+            (plain.model.actions_max()).is_some_and(|most| summary.counts.depth > most as u64);
+        for ((name, about), count) in plain.goals.iter().zip(&summary.coverage.goals) {
+            let mut goal = PropertyReport::goal(name, about, *count, has_visited_all);
             // The bound on depth cut the search, and a longer path may reach the goal.
             if is_cut && goal.result == PropertyResult::NotReached {
                 goal.result = PropertyResult::NotTested;
@@ -235,7 +250,7 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
             properties.push(goal);
         }
 
-        let mut outcome = SearchOutcome::from(run.report(&end, properties));
+        let mut outcome = SearchOutcome::from(run.report(&summary, properties));
         outcome.omissions.own_bound = is_cut.then_some(DEPTH);
         outcome.omissions.unsearched = plain.model.unsearched();
         if !self.has_nodes {

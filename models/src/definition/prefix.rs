@@ -5,10 +5,12 @@
 //! model enables, and takes them. Everything found after a prefix can therefore really happen, and
 //! the prefix is part of its counterexample.
 //!
-//! The search's bounds do not apply to these steps, and a message can be lost as a step of its own.
+//! The steps are taken in a copy of the search's model with other settings. The bounds on events do
+//! not apply there, so the prefix leaves all of them to the search.
 //!
 //! A *persist* is a node's write to its disk, which is *outstanding* until a later step completes
-//! it.
+//! it. To *settle* some nodes is to deliver their messages to each other and complete their
+//! persists, until nothing is left.
 
 use std::sync::Arc;
 
@@ -25,32 +27,36 @@ use crate::steps::model::{AnyModel, Settings};
 const SETTLE_MAX: usize = 10_000;
 
 /// Takes the steps of a prefix, and stops early if a step violates a checked property. Returns the
-/// model that took the steps, and their path.
+/// path, with the copy of `search_model` that took it. The path may exceed the search's bounds, so
+/// only that copy can take it again.
 pub(crate) fn play_prefix(
-    base: &AnyModel,
+    search_model: &AnyModel,
     spec: &SystemSpec,
     prefix: &AnyPrefix,
 ) -> CheckResult<(AnyModel, StatePath)> {
-    let settings = base.settings;
+    let settings = search_model.settings;
     check_bounds(settings.bounds, prefix)?;
 
     let mut relaxed = settings;
     relaxed.bounds = unlimited(settings.bounds);
-    // Turn off the reduction that leaves out losses, so that a prefix can lose a message as a step.
+    // A search usually has no step that loses a message, because it can just never deliver it. Turn
+    // that reduction off, so that a prefix can take a message out of the network.
     relaxed.reductions.loss = false;
-    // Like a search, complete a persist in the step that requests it if nothing can leave the node
-    // in between. A prefix then has to name only the persists that need a step of their own.
+    // Let a persist complete in the step that requests it, where that hides no behaviour because
+    // nothing can leave the node in between. A prefix then has to name only the other persists.
     relaxed.reductions.at_once = true;
 
-    // Hash states as the search does (`salt`), and check the same properties.
-    let system = Arc::clone(&base.system);
-    let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
-    model.only = base.only;
-    model.checks_dead_messages = base.checks_dead_messages;
+    // The search continues from the last state, so use the same salt for the hashes of states. Also
+    // check the same properties: `only` is the one that the user chose, if any.
+    let system = Arc::clone(&search_model.system);
+    let mut model = AnyModel::new(system, spec, relaxed, search_model.start.salt);
+    model.only = search_model.only;
+    model.checks_dead_messages = search_model.checks_dead_messages;
 
     let mut path = StatePath::new(&model);
     for (index, step) in prefix.steps.iter().enumerate() {
-        if path.broken.is_none() && !take_matching(&model, &mut path, &step.kind) {
+        let has_violation = path.broken.is_some();
+        if !has_violation && !take_matching(&model, &mut path, &step.kind) {
             return Err(CheckError::PrefixDoesNotFit {
                 prefix: prefix.name,
                 number: index + 1,
@@ -59,9 +65,10 @@ pub(crate) fn play_prefix(
         }
     }
 
-    // The prefix uses up none of the search's bounds. The search judges only the nodes that a step
-    // has touched, so mark all of them for its first state.
+    // The prefix uses up none of the search's bounds.
     path.end.reset_budget(&settings.bounds);
+    // A search checks only the nodes that the last step changed. In its first state, it must check
+    // all.
     path.end.touched = ALL_TOUCHED;
     Ok((model, path))
 }
@@ -127,22 +134,27 @@ pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
     all.with(InFlight, 0)
 }
 
-/// Takes the steps that match a pattern. Returns whether that is possible.
+/// Extends the path by the steps that match a pattern. Returns false if the model enables no such
+/// step, or if a repeating pattern does not end.
 fn take_matching(model: &AnyModel, path: &mut StatePath, pattern: &StepPattern) -> bool {
     // A step with a response may have a variant in which the response is lost. Never take that.
-    let fits = |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
+    let is_match =
+        |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
     match pattern {
-        // With no outstanding persist, there is nothing to do.
+        // The node's persists may have completed in the step that requested them.
         StepPattern::Persist(node) if path.end.node(*node).outstanding == 0 => true,
-        // These patterns repeat until no step matches. To *settle* some nodes is to deliver their
-        // messages and complete their persists until nothing is left.
+        // These patterns repeat until no step matches, and may match none at all.
         StepPattern::Lose(_) | StepPattern::Settle(..) => {
-            let ends_wait = |_: &AnyCluster, action: &Action| pattern.ends_wait(action.step);
+            let is_settling_timer =
+                |_: &AnyCluster, action: &Action| pattern.is_settling_timer(action.step);
             for _ in 0..SETTLE_MAX {
+                // A violation ends the prefix, and is reported as a counterexample.
                 if path.broken.is_some() {
                     return true;
                 }
-                let has_stepped = path.take(model, &fits) || path.take(model, &ends_wait);
+                // The timer expires only when nothing else is left.
+                let has_stepped =
+                    path.take(model, &is_match) || path.take(model, &is_settling_timer);
                 if !has_stepped {
                     return true;
                 }
@@ -150,14 +162,14 @@ fn take_matching(model: &AnyModel, path: &mut StatePath, pattern: &StepPattern) 
             // The nodes seem to go on forever.
             false
         }
-        _ => path.take(model, &fits),
+        _ => path.take(model, &is_match),
     }
 }
 
 impl StepPattern {
     /// Returns whether the step is the expiry of [`ModelSystem::settling_timer`] on a node that
     /// settles. A system names such a timer if its nodes may wait briefly before they go on.
-    fn ends_wait(&self, step: ModelStep) -> bool {
+    fn is_settling_timer(&self, step: ModelStep) -> bool {
         match (self, step) {
             (StepPattern::Settle(nodes, _, settling), ModelStep::Expire { node, timer, .. }) => {
                 nodes.contains(&node) && *settling == Some(timer)
@@ -172,11 +184,15 @@ impl StepPattern {
             (StepPattern::Exact(wanted), _) => *wanted == Some(step),
             // No other pattern matches a delivery that duplicates its message.
             (_, ModelStep::Deliver { copy: true, .. }) => false,
-            (StepPattern::Deliver(fits), ModelStep::Deliver { slot, .. })
-            | (StepPattern::Lose(fits), ModelStep::Lose { slot }) => fits(state.network.at(slot)),
+            // `slot` is the message's place in the network.
+            (StepPattern::Deliver(is_wanted), ModelStep::Deliver { slot, .. })
+            | (StepPattern::Lose(is_wanted), ModelStep::Lose { slot }) => {
+                is_wanted(state.network.at(slot))
+            }
             (StepPattern::Expire(id, name), ModelStep::Expire { node, timer, .. }) => {
                 (*id, *name) == (node, timer)
             }
+            // A step completes the oldest `count` persists, and the pattern asks for all of them.
             (StepPattern::Persist(id), ModelStep::Persist { node, count }) => {
                 *id == node && count == state.node(node).outstanding
             }

@@ -36,9 +36,10 @@ pub fn refuses_compaction(after: u8, keep: u8) -> Option<String> {
 /// Returns what may grow in a node that compacts its log every `after` decisions (0 for never). A
 /// simulation repeats operations, and reports any other growth as a leak.
 ///
-/// The register has one value, so only the log can grow. If compactions are too rare for the
-/// simulation to see them, it must tolerate that. `Growth::Recoverable` allows the growth of
-/// anything that a restart would recover from the disk, such as the log.
+/// The register has one value, so only the log can grow. With frequent compactions, even the log
+/// stays small. With rare ones, a simulation may end before it sees the log shrink, and would
+/// report a false leak. `Growth::Recoverable` prevents that: it allows the growth of anything that
+/// a restart would recover from the disk, such as the log.
 pub fn growth(after: u8) -> Growth {
     // A simulation must see the log shrink several times.
     const OFTEN: RangeInclusive<u8> = 1..=16;
@@ -86,24 +87,32 @@ pub fn plan_of_writes(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     plan_with_reads(bounds, writes)
 }
 
-/// Plans the changes and then the reads, each with its own client. A change whose flag is true must
-/// be invoked after the previous one.
+/// Plans the changes and then the reads, each with its own client. Each change comes with a flag,
+/// `follows_previous`, which is true if it must be invoked after the previous change.
 fn plan_with_reads(
     bounds: &Bounds,
     changes: impl Iterator<Item = (Operation, bool)>,
 ) -> Vec<ClientOp<Operation>> {
-    // The triples are the operation, whether it only reads, and whether it is invoked after the
-    // previous one. All reads are equal, so one order of invoking them is enough.
-    let change = |(operation, follows)| (operation, false, follows);
-    let read = |index| (Operation::Read { key: KEY }, true, index > 0);
+    let change = |(operation, follows_previous)| {
+        let is_read = false;
+        (operation, is_read, follows_previous)
+    };
+    // All reads are equal, so one order of invoking them is enough.
+    let read = |index| {
+        let (is_read, follows_previous) = (true, index > 0);
+        (Operation::Read { key: KEY }, is_read, follows_previous)
+    };
     let reads = (0..bounds.get(Limit::Reads)).map(read);
+
     let plan = changes.map(change).chain(reads).enumerate();
-    plan.map(|(client, (operation, read, follows))| ClientOp {
-        client,
-        operation,
-        read,
-        follows: follows.then(|| client - 1),
-    })
+    plan.map(
+        |(client, (operation, is_read, follows_previous))| ClientOp {
+            client,
+            operation,
+            read: is_read,
+            follows: follows_previous.then(|| client - 1),
+        },
+    )
     .collect()
 }
 
@@ -129,13 +138,14 @@ pub fn adopt(generated: &WorkloadOp) -> Option<Operation> {
 /// Checks that no work is left after the faults have ended. The nodes in `core` are up and
 /// connected, and the others are cut off.
 ///
-/// One node of the core must lead, and the members in the core must have applied all that it has.
-/// If a leader without a quorum `gives_up`, no node outside the core may still lead.
+/// One node of the core must lead, and each member in the core must have applied as much of the log
+/// as that leader. `has_check_quorum` is true if the protocol makes a leader without a quorum step
+/// down. No node outside the core may then still lead.
 pub fn left_behind<S: ModelSystem>(
     system: &S,
     cluster: &Cluster<S>,
     core: &[NodeId],
-    gives_up: bool,
+    has_check_quorum: bool,
 ) -> Judgement {
     // Nothing is promised for this core, for example because it is a minority.
     if !system.must_progress(cluster, core) {
@@ -163,7 +173,7 @@ pub fn left_behind<S: ModelSystem>(
     }
 
     let mut outside = cluster.nodes().filter(|node| !core.contains(node));
-    match outside.find(|node| gives_up && view(*node).leads) {
+    match outside.find(|node| has_check_quorum && view(*node).leads) {
         Some(node) => Err(format!("{node}, which is cut off, still acts as a leader")),
         None => Ok(()),
     }
@@ -213,7 +223,8 @@ pub fn unticketed(operation: &Operation) -> Call {
     }
 }
 
-/// The call of a planned operation in a system whose reads can be in the log. They need no ticket.
+/// The call of a planned operation in a system whose reads can be in the log. A read needs no
+/// ticket, because it changes nothing even if it is executed twice.
 pub fn logged_call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
     match operation {
         Operation::Read { .. } => unticketed(operation),
@@ -233,7 +244,9 @@ impl HasAnswer for Answer {
     }
 }
 
-/// Interprets an answer for the client. If the session is gone, the outcome is unknown.
+/// Interprets an answer for the client. Two answers make the outcome unknown, because the store
+/// cannot say what an earlier attempt of the call did. With `NoSession`, the store does not know
+/// the session. With `Superseded`, it remembers only the response to a later call of the session.
 pub fn outcome<R: HasAnswer>(outcome: Outcome<R>) -> Outcome<R> {
     let is_gone = matches!(
         &outcome,

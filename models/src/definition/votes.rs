@@ -1,9 +1,22 @@
-//! Proposals and votes, for systems based on Paxos, and the invariants about them.
+//! Checks the safety invariants of Paxos, for the models of systems that are based on it.
 //!
-//! After Lamport's specifications `Voting` and `Paxos` (tlaplus/Examples): an acceptor that accepts
-//! a value in a ballot votes for it, and a value is chosen once a quorum has voted for it in one
-//! ballot, even if no node knows. [`Votes`] stores the votes; [`Ledger`] updates them and checks
-//! the invariants.
+//! The invariants are about all votes that were ever cast, and no node knows those. So a model
+//! keeps them in its *ghost*: a history variable next to the nodes' states, which no node can read.
+//! [`Votes`] is that record. The model reports each promise, proposal, vote and decision to a
+//! [`Ledger`], which adds the event to the `Votes` and collects the violations.
+//!
+//! The terms follow Lamport's TLA+ modules Voting and Paxos (tlaplus/Examples). An acceptor that
+//! accepts a value in a ballot *votes* for it. A value is *chosen* once a quorum has voted for it
+//! in one ballot, even if no node knows. A node *learns* a value when it considers the slot
+//! decided.
+//!
+//! | invariant | checked at each | says |
+//! |---|---|---|
+//! | Validity | proposal | a client asked for the value |
+//! | OneValuePerBallot | proposal | a slot has only one value in each ballot |
+//! | Agreement | vote | no slot has two chosen values |
+//! | VotesSafe | vote | no lower ballot has chosen another value, or still can |
+//! | Integrity | decision | a node learns only chosen values |
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -20,8 +33,9 @@ use tribunal_machine::sorted::Map;
 pub struct Votes<B, V> {
     /// The proposal of each slot and ballot, with its votes.
     ballots: Map<(u64, B), Votable<V>>,
-    /// The lowest ballot that each acceptor still accepts.
+    /// The lowest ballot that each acceptor still accepts. A promise covers all slots.
     promised: Map<NodeId, B>,
+    /// For each slot, the first value that any node learned there.
     learned: BTreeMap<u64, V>,
 }
 
@@ -94,12 +108,12 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 
     /// Returns whether this proposal is new, or differs from the recorded one.
-    fn is_news(&self, slot: u64, ballot: B, value: &V) -> bool {
+    fn lacks_proposal(&self, slot: u64, ballot: B, value: &V) -> bool {
         let known = self.ballots.get(&(slot, ballot));
         known.is_none_or(|known| known.value != *value)
     }
 
-    /// Records a proposal. OneValuePerBallot: a slot has only one value per ballot.
+    /// Records a proposal, and checks OneValuePerBallot.
     fn propose(&mut self, slot: u64, ballot: B, value: &V) -> Result<(), Violation> {
         let fresh = || Votable {
             value: value.clone(),
@@ -133,7 +147,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         known.is_some_and(|known| known.voters.contains(voter) && known.value == *value)
     }
 
-    /// Records a vote. Agreement: no slot has two chosen values.
+    /// Records a vote, and checks Agreement. The vote is ignored unless its ballot has a proposal.
     fn vote(
         &mut self,
         slot: u64,
@@ -160,27 +174,29 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         }
     }
 
-    /// Checks VotesSafe: no lower ballot has chosen another value, or still can.
-    fn judge_safety(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Violation> {
+    /// Checks VotesSafe for the value of `ballot`: no lower ballot has chosen another value, or
+    /// still can.
+    fn check_votes_safe(&self, slot: u64, ballot: B, quorums: &Quorums) -> Result<(), Violation> {
         let Some(votable) = self.ballots.get(&(slot, ballot)) else {
             return Ok(());
         };
-        let lower = self.of_slot(slot).take_while(|(lower, _)| *lower < ballot);
-        for (lower, other) in lower.filter(|(_, other)| other.value != votable.value) {
-            // A vote in a ballot also counts as a promise to accept nothing lower.
+        let below = self.of_slot(slot).take_while(|(lower, _)| *lower < ballot);
+        for (lower, rival) in below.filter(|(_, rival)| rival.value != votable.value) {
+            // A node has left the lower ballot if it has promised a higher one. A vote in a higher
+            // ballot counts as such a promise.
             let has_voted_above = |node| {
-                let mut above = self.of_slot(slot).filter(|(other, _)| *other > lower);
+                let mut above = self.of_slot(slot).filter(|(higher, _)| *higher > lower);
                 above.any(|(_, votable)| votable.voters.contains(node))
             };
-            let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(node);
-            // The lower ballot can still win if its voters and the nodes not yet past it form a
-            // quorum.
-            let may_vote = |node| other.voters.contains(node) || !is_past(node);
+            let has_left = |node| self.promised_by(node) > Some(lower) || has_voted_above(node);
+            // The rival can still be chosen if its voters and the nodes that have not left its
+            // ballot form a quorum.
+            let may_vote = |node| rival.voters.contains(node) || !has_left(node);
             if quorums.is_quorum_where(Phase::Two, may_vote) {
                 let why = format!(
                     "a node votes for {:?} in slot {slot} and ballot {ballot:?}, although {:?} is \
                      or can still be chosen in ballot {lower:?}",
-                    votable.value, other.value
+                    votable.value, rival.value
                 );
                 return Err(Violation::new("VotesSafe", why));
             }
@@ -228,7 +244,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 
     /// Checks Integrity: nodes learn only chosen values.
-    fn judge_learned(
+    fn check_integrity(
         &self,
         slot: u64,
         value: &V,
@@ -243,22 +259,26 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         Err(Violation::new("Integrity", why))
     }
 
-    /// Returns whether a matching value was proposed in more than one ballot of a slot.
-    pub fn is_any_repeated(&self, counts: impl Fn(&V) -> bool) -> bool {
+    /// Returns whether some value that satisfies `is_match` was proposed in more than one ballot of
+    /// a slot.
+    pub fn is_any_repeated(&self, is_match: impl Fn(&V) -> bool) -> bool {
         let mut all = self.ballots.iter().enumerate();
-        all.any(|(place, ((slot, _), Votable { value, .. }))| {
+        all.any(|(index, ((slot, _), Votable { value, .. }))| {
             // The entries are sorted by slot, so the slot's other ballots follow directly.
-            let later = self.ballots.iter().skip(place + 1);
+            let later = self.ballots.iter().skip(index + 1);
             let mut of_slot = later.take_while(|((other, _), _)| other == slot);
-            of_slot.any(|(_, other)| other.value == *value) && counts(value)
+            of_slot.any(|(_, other)| other.value == *value) && is_match(value)
         })
     }
 
-    /// Returns whether a matching value was ever proposed.
-    pub fn is_any_proposed(&self, counts: impl Fn(&V) -> bool) -> bool {
-        self.ballots.values().any(|votable| counts(&votable.value))
+    /// Returns whether some value that satisfies `is_match` was ever proposed.
+    pub fn is_any_proposed(&self, is_match: impl Fn(&V) -> bool) -> bool {
+        self.ballots
+            .values()
+            .any(|votable| is_match(&votable.value))
     }
 
+    /// Returns the proposals of a slot, from the lowest ballot to the highest.
     fn of_slot(&self, slot: u64) -> impl Iterator<Item = (B, &Votable<V>)> {
         let from_slot = self.ballots.after(move |(other, _)| *other < slot);
         let of_slot = from_slot.take_while(move |((other, _), _)| *other == slot);
@@ -266,7 +286,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 }
 
-/// A *ghost*, a model's record of past events, that contains votes.
+/// A ghost that contains [`Votes`]. A model's ghost may record other past events too.
 pub trait Voting: Clone {
     /// The ballot.
     type Ballot: Copy + Ord + Debug;
@@ -293,7 +313,10 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Voting for Votes<B, V> {
     }
 }
 
-/// Records events in a ghost and checks the invariants. Copies the ghost only if something changes.
+/// Records events in a ghost and checks the invariants.
+///
+/// The first write to the ghost copies it. So each method first looks whether its event is already
+/// recorded, and writes only if it is new.
 pub struct Ledger<'a, 'g, G: Voting> {
     /// The ghost, behind a reference that copies it on the first write.
     pub ghost: &'a mut Draft<'g, G>,
@@ -318,7 +341,7 @@ impl<G: Voting> Ledger<'_, '_, G> {
             let why = format!("{value:?} is proposed in slot {slot}, but no client asked for it");
             self.broken.push(Violation::new("Validity", why));
         }
-        if self.ghost.votes().is_news(slot, ballot, value) {
+        if self.ghost.votes().lacks_proposal(slot, ballot, value) {
             let proposed = self.ghost.votes_mut().propose(slot, ballot, value);
             self.broken.extend(proposed.err());
         }
@@ -334,17 +357,21 @@ impl<G: Voting> Ledger<'_, '_, G> {
             .votes_mut()
             .vote(slot, ballot, voter, self.quorums);
         self.broken.extend(voted.err());
-        // A late vote can make votes in higher ballots unsafe.
+
+        // Check VotesSafe for this ballot, and again for each higher one that has votes. Say that a
+        // vote in ballot 3 was safe only because n1 had promised that ballot. If n1 breaks its
+        // promise and votes for another value in ballot 1, the vote in ballot 3 becomes unsafe.
         let votes = self.ghost.votes();
-        let later = votes.of_slot(slot).filter(|(other, _)| *other >= ballot);
-        for (ballot, _) in later.filter(|(_, votable)| !votable.voters.is_empty()) {
-            let safe = votes.judge_safety(slot, ballot, self.quorums);
+        let from_here = votes.of_slot(slot).filter(|(other, _)| *other >= ballot);
+        for (ballot, _) in from_here.filter(|(_, votable)| !votable.voters.is_empty()) {
+            let safe = votes.check_votes_safe(slot, ballot, self.quorums);
             self.broken.extend(safe.err());
         }
     }
 
-    /// Records that a node learned a decision. `property` names the invariant that all nodes learn
-    /// the same value.
+    /// Records that a node learned a decision. The first value that is learned in a slot must be
+    /// chosen (Integrity), and every later one must equal it. `property` is the system's name for
+    /// this second invariant, such as "State Machine Safety".
     pub fn learn(&mut self, slot: u64, value: &G::Value, learner: NodeId, property: &'static str) {
         match self.ghost.votes().learned.get(&slot) {
             Some(known) if known == value => {}
@@ -357,15 +384,15 @@ impl<G: Voting> Ledger<'_, '_, G> {
             }
             None => {
                 let votes = self.ghost.votes_mut();
-                let judged = votes.judge_learned(slot, value, learner, self.quorums);
+                let judged = votes.check_integrity(slot, value, learner, self.quorums);
                 votes.learned.insert(slot, value.clone());
                 self.broken.extend(judged.err());
             }
         }
     }
 
-    /// Records that a node learned a decision whose value it has already compacted away. Integrity:
-    /// the slot has a chosen value.
+    /// Like [`Ledger::learn`], if the node has already compacted the slot away, so that the model
+    /// cannot see its value. Integrity then requires only that the slot has some chosen value.
     pub fn learn_unseen(&mut self, slot: u64, learner: NodeId) {
         let votes = self.ghost.votes();
         if votes.learned.contains_key(&slot) {
@@ -430,7 +457,7 @@ mod tests {
     #[test]
     fn a_learned_value_must_be_chosen() {
         let (votes, _) = votes(&[(1, 'x', &[1]), (2, 'y', &[2, 3])]);
-        let learned = |value| votes.judge_learned(1, &value, NodeId(1), &three());
+        let learned = |value| votes.check_integrity(1, &value, NodeId(1), &three());
         assert!(learned('y').is_ok());
         assert_eq!(learned('x').unwrap_err().property, "Integrity");
     }
@@ -442,7 +469,7 @@ mod tests {
             for (node, ballot) in promised {
                 votes.promise(NodeId(*node), *ballot);
             }
-            votes.judge_safety(1, 3, &three()).is_ok()
+            votes.check_votes_safe(1, 3, &three()).is_ok()
         };
         assert!(
             is_safe(&[(2, 3), (3, 3)]),

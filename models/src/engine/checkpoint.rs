@@ -1,13 +1,18 @@
 //! Writes and reads checkpoints: files from which the engine `compact` can resume a search.
 //!
+//! A file holds no states, only their fingerprints. A *waiting* state is one whose successors the
+//! search has yet to visit. It is saved as the fingerprints on the path to it, and a resumed search
+//! computes it again by following that path.
+//!
 //! | part | content |
 //! |---|---|
 //! | a line | the version of the format |
 //! | options | the options of the search, and the program that wrote the file |
-//! | progress | counters, and the waiting states, by the fingerprints that lead to them |
-//! | fingerprints | of all visited states; none if no state waits |
+//! | `SavedSearch` | counters, and the stacks of waiting states |
+//! | fingerprints | of all visited states, followed by their sum as a checksum |
 //!
-//! A new file replaces the old one only when it is complete.
+//! A finished search has no waiting states, and its file lacks the last part. A new file replaces
+//! the old one only when it is complete.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
@@ -40,13 +45,15 @@ pub(crate) struct Checkpoint {
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedSearch<N> {
     pub(super) time: Duration,
+    /// The number of states so far, with and without repetitions.
     pub(super) generated: u64,
     pub(super) unique: u64,
-    /// The number of fingerprints that follow, if any state waits.
+    /// The number of fingerprints that follow in the file, if any state waits.
     pub(super) stored: u64,
     pub(super) depth: u64,
-    /// The counters, and two bit sets of limits: those that disabled an action, and those whose
-    /// events happened.
+    /// The counters for the report, and two bit sets of the search's bounds, such as that on
+    /// crashes. The first has the bounds that disabled an action, and the second those whose events
+    /// happened.
     pub(super) stats: (LocalCounts, [u32; 2]),
     /// The model's own observations, such as the results of its liveness checks.
     pub(super) facts: N,
@@ -75,7 +82,8 @@ impl Checkpoint {
         found.map(|(_, value)| value)
     }
 
-    /// Removes a search that has proved nothing, so that it is not resumed.
+    /// Removes the file of a search that must not be resumed, for example because one of its
+    /// reductions has turned out to be unsound for this system.
     pub(crate) fn remove(file: &Path) -> CheckResult<()> {
         match fs::remove_file(file) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -96,8 +104,8 @@ impl Checkpoint {
         to.write_all(FORMAT.as_bytes())?;
         write_value(&mut to, &self.options)?;
         write_value(&mut to, saved)?;
-        // A finished search needs no fingerprints. Their sum serves as a checksum.
-        if !saved.stacks.is_empty() {
+        let is_finished = saved.stacks.is_empty();
+        if !is_finished {
             let mut sum = 0_u64;
             visited.for_each(|hash| {
                 sum = sum.wrapping_add(hash);
@@ -120,18 +128,22 @@ impl Checkpoint {
         };
         let mut from = BufReader::new(from);
         let damaged = |error: io::Error| self.resume_error(format!("it is damaged: {error}"));
+
         let mut format = Vec::new();
-        let line = from.by_ref().take(FORMAT.len() as u64);
-        { line }.read_to_end(&mut format).map_err(damaged)?;
+        let mut first_line = from.by_ref().take(FORMAT.len() as u64);
+        first_line.read_to_end(&mut format).map_err(damaged)?;
         if format != FORMAT.as_bytes() {
             return Err(self.resume_error("it is no saved search of this version".into()));
         }
+
         let options: Vec<(String, String)> = read_value(&mut from).map_err(damaged)?;
         if let Some(difference) = changed_options(&options, &self.options) {
             return Err(self.resume_error(format!("it contains a different search: {difference}")));
         }
+
         let saved: SavedSearch<N> = read_value(&mut from).map_err(damaged)?;
-        if !saved.stacks.is_empty() {
+        let is_finished = saved.stacks.is_empty();
+        if !is_finished {
             let mut sum = 0_u64;
             let filled = visited.fill(saved.stored, || {
                 let hash = read_u64(&mut from)?;
@@ -172,7 +184,8 @@ fn changed_options(saved: &[(String, String)], options: &[(String, String)]) -> 
     });
     // The first option is the system. If that differs, no other difference matters.
     let first = differences.next()?;
-    let others = differences.filter(|_| saved.first() == options.first());
+    let is_same_system = saved.first() == options.first();
+    let others = differences.filter(|_| is_same_system);
     Some(others.fold(first, |all, next| format!("{all}; {next}")))
 }
 

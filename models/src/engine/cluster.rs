@@ -9,15 +9,21 @@
 //!
 //! Many states differ only in their network, and in their *budgets*: the events that the bounds
 //! still allow. The rest of a state is its *core*, and a million states share some ten thousand
-//! cores. The verdict, most actions, and the effect of an action on the core usually depend only on
-//! the core ([`crate::delta`]). So each thread keeps them for recent cores, in its `ThreadCache`.
+//! cores. Three results usually depend only on the core ([`crate::delta`]):
 //!
-//! That is the parameter `cache` here. The field `self.cache` is another cache, which all threads
-//! share. It stores each distinct node and message once. It also numbers the *reactions*: a node's
-//! new state and outputs after one input.
+//! | result | function |
+//! |---|---|
+//! | the verdict on the properties and goals | `cached_verdict` |
+//! | the enabled actions, except deliveries | `cached_actions` |
+//! | the *effect* of an action on the core (`CoreDelta`) | `cached_effect` |
 //!
-//! With symmetry, a state also stands for its *twins*, the states with the nodes renamed. Symmetry
-//! is not taken on trust, so each new verdict and effect is compared with those of the twins.
+//! Each thread keeps these for recent cores in its `ThreadCache`, by the hash of the core. The
+//! field `self.cache` is another cache, which all threads share. It stores each distinct node and
+//! message once. It also numbers the *reactions*: a node's new state and outputs after one input.
+//!
+//! With symmetry, a state also stands for its *twins*, the states with the nodes renamed. That is
+//! only sound if the protocol treats all nodes alike, which is not taken on trust. So each new
+//! verdict and effect is compared with those of the twins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,27 +47,27 @@ use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
 use crate::steps::model::AnyModel;
 
-/// The length at which the store of actions is emptied. It allows four actions for each slot of
-/// their cache. Twice as many made Raft's largest search no faster.
+/// The length at which `ThreadCache::stored_actions` is emptied. It allows four actions for each
+/// entry of `ThreadCache::actions`. Twice as many made Raft's largest search no faster.
 const STORED_ACTIONS_MAX: usize = 1 << 17;
 
 /// One thread's caches and counters for the search of a cluster.
 pub(crate) struct ThreadCache {
-    effects: DirectCache<HashedDelta>,
+    effects: DirectCache<HashedEffect>,
     verdicts: DirectCache<StateVerdict>,
     actions: DirectCache<LocalActions>,
     /// The lists that `actions` refers to. An allocation for each would leave holes between the
     /// interned values, and those slow down the allocator for the rest of the process.
     stored_actions: Vec<Action>,
     counts: LocalCounts,
-    /// The numbers of events on a path, such as 2 crashes and 1 write, that this thread has already
-    /// reported, so that it can skip the lock.
+    /// The most events on one path, such as 2 crashes and 1 write, that this thread has reported to
+    /// the shared statistics. A report takes a lock, so a thread reports only a new record.
     events: MostEvents,
 }
 
 /// The effect of an action on a core, with the change that it makes to the fingerprint.
-struct HashedDelta {
-    difference: HashDelta,
+struct HashedEffect {
+    hash_delta: HashDelta,
     effect: CoreDelta,
 }
 
@@ -69,7 +75,7 @@ struct HashedDelta {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedFacts {
     /// Two flags: whether a client ever received a result that could be wrong, and whether one was
-    /// ever refused.
+    /// ever refused. They tell the report whether the properties of histories were tested.
     answer_flags: [bool; 2],
     /// The kinds of messages by their hashes, each with its name and whether any node reacted to
     /// it.
@@ -133,15 +139,17 @@ impl SearchModel for AnyModel {
         hash: StateHash,
         actions: &mut Vec<Action>,
     ) {
+        // A path ends at a violation, at a bound of the system, or when the search is stopped.
         if self.may_expand(state) {
             self.cached_actions(cache, state, hash.core, actions);
         }
-        // With any number of duplicates, the network is a set, from which no message ever leaves.
-        // Suppose that a delivery only adds messages, as when a node repeats a response. The state
-        // after it can then do all that this state can. So that delivery is the only action needed.
+        // With any number of duplicates, the network is a set, and a delivered message stays in it.
+        // Suppose that a delivery changes nothing but adds a new message, as when a node repeats a
+        // response. The state after it can then do all that this state can. So that delivery is
+        // the only action needed. The set grows each time, so this cannot go round in a cycle.
         if self.is_network_set {
             self.prefer_additions(state, actions, |action| {
-                let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
+                let hashed = self.cached_effect(&mut cache.effects, state, hash.core, action);
                 hashed.effect.only_adds(state, action)
             });
         }
@@ -156,19 +164,21 @@ impl SearchModel for AnyModel {
         mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
         self.prefetch_deltas(cache, hash.core, actions);
-        let mut twins = self.symmetry.as_ref().map(|it| it.hashes(state));
+        let mut twin_hashes = self.symmetry.as_ref().map(|it| it.hashes(state));
         for action in actions {
             cache.counts.actions[action.kind() as usize] += 1;
+            // Note that an event of this kind, such as a crash, has happened in the search.
             if let Some(limit) = action.step.spent_limit() {
                 self.stats.mark_spent(limit);
             }
-            let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
+
+            let hashed = self.cached_effect(&mut cache.effects, state, hash.core, action);
             let network_delta = self.network_delta(state, action, &hashed.effect);
-            let next = match &mut twins {
-                None => hash.after(state, action, &hashed.difference, &network_delta),
-                Some(twins) => StateHash {
-                    core: hash.core.wrapping_add(hashed.difference.core),
-                    all: twins.after(action, &hashed.effect, &network_delta),
+            let next = match &mut twin_hashes {
+                None => hash.after(state, action, &hashed.hash_delta, &network_delta),
+                Some(twin_hashes) => StateHash {
+                    core: hash.core.wrapping_add(hashed.hash_delta.core),
+                    all: twin_hashes.after(action, &hashed.effect, &network_delta),
                 },
             };
             each(next, network_delta);
@@ -183,11 +193,11 @@ impl SearchModel for AnyModel {
         action: &Action,
         network_delta: NetworkDelta,
     ) -> AnyCluster {
-        let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
+        let hashed = self.cached_effect(&mut cache.effects, state, hash.core, action);
         let next = state.apply(action, &hashed.effect, network_delta);
 
         // A depth-first search will soon judge and expand the successor.
-        let core = hash.core.wrapping_add(hashed.difference.core);
+        let core = hash.core.wrapping_add(hashed.hash_delta.core);
         cache.verdicts.prefetch(core);
         cache.actions.prefetch(actions_key(&next, core));
         next
@@ -226,7 +236,7 @@ impl SearchModel for AnyModel {
 impl AnyModel {
     /// Prefetches the cached effects of actions into the processor's cache.
     pub(crate) fn prefetch_deltas(&self, cache: &ThreadCache, core: u64, actions: &[Action]) {
-        let keys = actions.iter().filter_map(|it| self.delta_key(core, it));
+        let keys = actions.iter().filter_map(|it| self.effect_key(core, it));
         keys.for_each(|key| cache.effects.prefetch(key));
     }
 
@@ -238,7 +248,7 @@ impl AnyModel {
         state: &AnyCluster,
         action: &Action,
     ) -> AnyCluster {
-        let hashed = self.cached_delta(&mut cache.effects, state, StateHash::core(state), action);
+        let hashed = self.cached_effect(&mut cache.effects, state, StateHash::core(state), action);
         let network_delta = self.network_delta(state, action, &hashed.effect);
         state.apply(action, &hashed.effect, network_delta)
     }
@@ -278,9 +288,10 @@ impl AnyModel {
         self.record_visit(cache, state);
 
         let symmetry = self.symmetry.as_deref();
-        let core = symmetry.map_or(core, |it| it.core_fingerprint(state));
+        // With symmetry, all twins of a core share one key.
+        let key = symmetry.map_or(core, |it| it.core_fingerprint(state));
         let mut can_cache = true;
-        let verdict = *cache.verdicts.get(core, || {
+        let verdict = *cache.verdicts.get(key, || {
             let (mut verdict, holds_for_core) = self.evaluate(state);
             let twins_hold_for_core =
                 symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
@@ -289,13 +300,14 @@ impl AnyModel {
         });
         // The verdict depends on more than the core, so other states must not reuse it.
         if !can_cache {
-            cache.verdicts.remove(core);
+            cache.verdicts.remove(key);
         }
         verdict
     }
 
     /// Does the bookkeeping that every state needs, even if its verdict is cached.
     fn record_visit(&self, cache: &mut ThreadCache, state: &AnyCluster) {
+        // Count the state against the search's limit on states.
         self.stats.spend_state();
         // With unlimited duplicates or crashes, end the search if messages pile up.
         self.require_few_messages(state);
@@ -310,7 +322,8 @@ impl AnyModel {
             meetings.note_state(self, state);
         }
 
-        // Once the search is large, this tests whether some nodes are interchangeable.
+        // Once the search is large, test whether some nodes are interchangeable, so that it can
+        // restart with symmetry.
         if let Some(probe) = &self.probe {
             probe.count_state(self);
         }
@@ -334,17 +347,19 @@ impl AnyModel {
             goals: self.reached_goals(state),
             queries: 0,
         });
-        // End the search if it has skipped states that differ in these parts. It then restarts
-        // without that reduction.
+        // Some reductions skip states, such as those in which a message was lost. A property that
+        // reads the network could tell the difference. If the parts that were read could reveal a
+        // reduction, this ends the search, which then restarts without it.
         self.note_read(read);
         if self.settings.bounds.has_unlimited() {
-            // With any number of crashes or duplicates, a state does not count them, or the copies
-            // of a message. End the search if a property has read those.
+            // With unlimited crashes or duplicates, a state counts neither these events nor the
+            // copies of a message. End the search if a property has read such a count.
             self.require_no_untracked_reads(state, read);
         }
 
         let mut can_cache = !read.overlaps(Parts::BEYOND_CORE);
-        // Recovery queries are costly, so they only run while the state is valid.
+        // Make a query for each recovery property. Queries are costly, so stop once the state is
+        // known to be invalid.
         for (index, recovery) in self.recoveries.iter().flatten().enumerate() {
             if !verdict.is_valid {
                 break;
@@ -364,29 +379,33 @@ impl AnyModel {
             can_cache &= self.links == Links::Lossy;
         }
 
-        // A limit on states alone does not bound the memory. A node can take kilobytes, and queries
-        // can add far more values to the shared cache than the search has states. So the growth of
-        // that cache counts as extra states, the *surcharge*.
+        self.charge_for_shared_cache();
+        (verdict, can_cache)
+    }
+
+    /// Counts the growth of the shared cache as extra states, the *surcharge*, against the search's
+    /// limit on states. Otherwise that limit would not bound the memory: a node can take kilobytes,
+    /// and queries can add far more values to the cache than the search has states.
+    fn charge_for_shared_cache(&self) {
         if let Some(cache) = &self.cache {
             let uncharged = cache.take_uncharged_states();
             if uncharged > 0 {
                 self.stats.add_surcharge(uncharged);
             }
         }
-        (verdict, can_cache)
     }
 
     /// Returns the effect of an action on the core, from the cache if possible.
-    fn cached_delta<'a>(
+    fn cached_effect<'a>(
         &self,
-        effects: &'a mut DirectCache<HashedDelta>,
+        effects: &'a mut DirectCache<HashedEffect>,
         state: &AnyCluster,
         core: u64,
         action: &Action,
-    ) -> &'a HashedDelta {
-        let key = self.delta_key(core, action);
+    ) -> &'a HashedEffect {
+        let key = self.effect_key(core, action);
         // An effect without a key must not be reused, but the returned reference needs an entry in
-        // the cache. So clear the entry for 0, and compute the effect there.
+        // the cache. So the key 0 serves as scratch space, and is cleared before each such use.
         let hash = key.unwrap_or_else(|| {
             effects.remove(0);
             0
@@ -396,8 +415,8 @@ impl AnyModel {
             if let Some(symmetry) = &self.symmetry {
                 symmetry.compare_effect(state, action, &effect);
             }
-            HashedDelta {
-                difference: HashDelta::of(state, action, &effect),
+            HashedEffect {
+                hash_delta: HashDelta::of(state, action, &effect),
                 effect,
             }
         })
@@ -405,24 +424,25 @@ impl AnyModel {
 
     /// Hashes everything that determines an effect: the core, the node and its reaction, and what
     /// the clients see of the step. `None` if the effect cannot be cached.
-    fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
+    fn effect_key(&self, core: u64, action: &Action) -> Option<u64> {
         // Only the shared cache numbers reactions.
         self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
-        // A *rule* is a property of a single step. If a reaction breaks one, that counts only if
-        // the rule's condition holds, and the condition may read more than the core. For all other
-        // reactions, no condition is evaluated.
+        // A *rule* is a property of a single step, and may apply only under a condition on the
+        // state. The condition is evaluated only if a reaction breaks the rule. It may read more
+        // than the core, so the effect of such a reaction cannot be cached.
         if action.breaks_rule() {
             return None;
         }
-        // Crashes and requests also change the clients' history, so the key tags them with 1 and 2.
-        let (kind, operation) = match action.step {
+        // Crashes and requests also change the clients' history, which the reaction does not show.
+        // So the key tells them from other steps, and from each other, by an arbitrary tag.
+        let (tag, operation) = match action.step {
             ModelStep::Crash { .. } => (1, 0),
             ModelStep::Request { operation, .. } => (2, operation),
             _ => (0, 0),
         };
         let node = action.node()?.0;
-        let rest = [kind, operation, node, action.answer_lost.into()];
+        let rest = [tag, operation, node, action.answer_lost.into()];
         let key = u64::from(reaction) << 32 | u64::from(u32::from_le_bytes(rest));
         Some(mix_position(key, core))
     }

@@ -1,8 +1,21 @@
 //! The states that wait to be expanded in `compact`, Tribunal's own search engine. *Frontier* has
 //! its usual meaning from graph search here.
 //!
-//! Each thread has its own stack. A thread without work takes the older half of another's stack,
-//! which leads to the most work.
+//! Each thread searches depth first, with its own `WorkStack`. A state has no pointer to its
+//! predecessor. The stack instead keeps one *trail*, the fingerprints from the initial state to the
+//! state that is being expanded, and each waiting state has only its depth:
+//!
+//! ```text
+//!   A           trail     A, C
+//!  / \          waiting   B (depth 2), D (depth 3)
+//! B   C
+//!     |         Taking B later cuts the trail back to A, and appends B.
+//!     D
+//! ```
+//!
+//! A thread without work waits at the shared `Frontier`. A busy thread then gives away the older
+//! half of its stack. Those states are the nearest to the root, so they have the most work below
+//! them.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -21,7 +34,7 @@ pub(super) struct WorkStack<S> {
     trail: HashPath,
 }
 
-/// A stack without its states, which can be computed again.
+/// A stack in a checkpoint. It has only fingerprints, from which `restore` computes the states.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedStack {
     pub(super) trail: HashPath,
@@ -32,6 +45,7 @@ pub(super) struct SavedStack {
 struct PendingState<S> {
     state: S,
     hash: StateHash,
+    /// The number of states on the path to this one, including itself.
     depth: usize,
 }
 
@@ -43,16 +57,18 @@ impl<S> WorkStack<S> {
         }
     }
 
+    /// Adds a successor of the state that was taken last, or an initial state to a new stack.
     pub(super) fn push(&mut self, state: S, hash: StateHash) {
         let depth = self.trail.len() + 1;
         self.waiting.push(PendingState { state, hash, depth });
     }
 
+    /// Takes the newest waiting state, and makes the trail end in it.
     pub(super) fn take(&mut self) -> Option<(S, StateHash)> {
         let PendingState { state, hash, depth } = self.waiting.pop()?;
         // Backtrack to the state's predecessor.
         self.trail.truncate(depth - 1);
-        // `all` is the hash of the whole state.
+        // `hash.all` is the fingerprint: the hash of the whole state.
         self.trail.push(hash.all);
         Some((state, hash))
     }
@@ -79,28 +95,31 @@ impl<S> WorkStack<S> {
         }
     }
 
-    /// Rebuilds a saved stack. `step` finds the state with a given fingerprint after
-    /// another state, or the first state. Returns `None` if there is no such state.
+    /// Rebuilds a saved stack, or returns `None` if one of its states cannot be found.
+    ///
+    /// `find_successor(state, fingerprint)` returns the successor of `state` that has this
+    /// fingerprint. With `None` for `state`, it looks for an initial state.
     pub(super) fn restore(
         saved: &SavedStack,
-        mut step: impl FnMut(Option<&(S, StateHash)>, u64) -> Option<(S, StateHash)>,
+        mut find_successor: impl FnMut(Option<&(S, StateHash)>, u64) -> Option<(S, StateHash)>,
     ) -> Option<Self> {
         let mut stack = WorkStack::new();
-        let mut last = None;
+        let mut end_of_trail = None;
         for (depth, hash) in &saved.waiting {
             // Replay the trail up to this state's predecessor. Depths never decrease along the
             // stack.
             while stack.trail.len() + 1 < *depth {
                 let next = *saved.trail.get(stack.trail.len())?;
-                last = Some(step(last.as_ref(), next)?);
+                end_of_trail = Some(find_successor(end_of_trail.as_ref(), next)?);
                 stack.trail.push(next);
             }
-            let (state, hash) = step(last.as_ref(), *hash)?;
+            let (state, hash) = find_successor(end_of_trail.as_ref(), *hash)?;
             stack.push(state, hash);
         }
         Some(stack)
     }
 
+    /// Removes the older half of the waiting states, and returns it as a stack of its own.
     fn older_half(&mut self) -> Self {
         let half = self.waiting.len() / 2;
         WorkStack {
@@ -113,14 +132,18 @@ impl<S> WorkStack<S> {
 /// The stacks that threads have offered to each other.
 pub(super) struct Frontier<S> {
     pool: Mutex<WorkPool<S>>,
+    /// Wakes the waiting threads when a stack arrives, or when the search may be over.
     changed: Condvar,
-    /// The number of threads that wait for a stack, minus the available stacks.
+    /// The number of threads that wait for a stack, minus the available stacks. Busy threads read
+    /// this often, so it is kept outside the lock.
     wanted: AtomicUsize,
 }
 
 struct WorkPool<S> {
     stacks: Vec<WorkStack<S>>,
+    /// The number of threads that have no stack.
     idle: usize,
+    /// The number of threads that have not ended.
     threads: usize,
 }
 
@@ -178,6 +201,7 @@ impl<S> Frontier<S> {
         self.changed.notify_all();
     }
 
+    /// Returns the stacks that interrupted threads have put back, for a checkpoint.
     pub(super) fn into_stacks(self) -> Vec<WorkStack<S>> {
         self.pool.into_inner().stacks
     }

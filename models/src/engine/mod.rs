@@ -23,9 +23,12 @@
 //! | `pages.rs` | memory for the tables |
 //! | `fingerprint.rs` | incremental fingerprints |
 //!
-//! Both visit the same states, with one thread even in the same order, and both know the fingerprint
-//! of a successor before it is built ([`crate::state::delta`]). In `compact`, states carry no paths: a
-//! path is recomputed from its fingerprints.
+//! Both engines visit the same states, with one thread even in the same order. Both know the
+//! fingerprint of a successor before it is built ([`crate::state::delta`]).
+//!
+//! This file starts, saves and resumes a `compact` search. That engine remembers a path only as the
+//! fingerprints of its states. To get the steps of a counterexample, or the waiting states of a
+//! saved search, it runs the model again and picks the successor with each fingerprint.
 
 mod checkpoint;
 mod cluster;
@@ -88,17 +91,23 @@ pub(crate) struct CompactSearch<M: SearchModel> {
 
 type HashedState<M> = (<M as stateright::Model>::State, StateHash);
 
-/// The state that all threads of a `compact` search share.
+/// The data that all threads of a `compact` search share.
 struct SearchShared<M: SearchModel> {
     model: M,
     visited: VisitedSet,
+    /// The number of states that were reached, including repeats.
     generated: AtomicU64,
+    /// The greatest depth so far.
     depth: AtomicU64,
     /// The path to the first violation.
     violation: OnceLock<HashPath>,
+    /// The file in which the search is saved, if the user has asked for that.
     checkpoint: Option<Checkpoint>,
+    /// The time at which this process began or resumed the search.
     begin: Instant,
+    /// The time that a resumed search had taken when it was saved.
     time_before: Duration,
+    /// The error of the latest save, if it failed.
     save_error: Mutex<Option<String>>,
 }
 
@@ -163,6 +172,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
         if self.shared.violation.get().is_some() {
             return None;
         }
+        // A failure to spill `visited` to disk is reported in the same way.
         let error = self.shared.save_error.lock();
         error.as_ref().or(self.shared.visited.error()).cloned()
     }
@@ -191,6 +201,7 @@ impl<M: SearchModel> SearchShared<M> {
         // The file has only fingerprints, so run the model again to rebuild the states.
         let mut cache = M::Cache::default();
         let stacks = saved.stacks.iter().map(|stack| {
+            // `from` is the previous state on the path, and `wanted` the next fingerprint.
             WorkStack::restore(stack, |from, wanted| match from {
                 None => Some(self.first_state()).filter(|(_, hash)| hash.all == wanted),
                 Some(from) => Some(self.find_successor(&mut cache, from, wanted)?.1),
@@ -211,18 +222,20 @@ impl<M: SearchModel> SearchShared<M> {
 
     /// Runs the threads until no state waits or the search is over, and saves it from time to time.
     fn run_workers(&self, threads: usize, mut stacks: Vec<WorkStack<M::State>>) {
-        let mut pause = SAVE_INTERVAL;
+        let mut work_time = SAVE_INTERVAL;
         while !stacks.is_empty() {
             // The workers stop for each save, and new workers continue with their stacks.
-            let until = self.checkpoint.as_ref().map(|_| Instant::now() + pause);
+            let next_save = self.checkpoint.as_ref().map(|_| Instant::now() + work_time);
             let frontier = Frontier::new(threads, stacks);
             thread::scope(|scope| {
-                let threads = (0..threads).map(|number| {
+                let workers = (0..threads).map(|number| {
                     let thread = Builder::new().name(format!("compact-{number}"));
-                    let spawned = thread.spawn_scoped(scope, || self.run_worker(&frontier, until));
+                    let spawned =
+                        thread.spawn_scoped(scope, || self.run_worker(&frontier, next_save));
                     spawned.expect("the system has room for a thread")
                 });
-                for thread in threads.collect::<Vec<_>>() {
+                // Collect the workers, so that all of them start before the first is joined.
+                for thread in workers.collect::<Vec<_>>() {
                     thread.join().unwrap_or_else(|panic| resume_unwind(panic));
                 }
             });
@@ -230,9 +243,10 @@ impl<M: SearchModel> SearchShared<M> {
             if self.violation.get().is_some() || self.visited.error().is_some() {
                 return;
             }
-            let begin = Instant::now();
+
+            let save_began = Instant::now();
             self.save_checkpoint(&stacks);
-            pause = SAVE_INTERVAL.max(begin.elapsed() * SAVE_FACTOR);
+            work_time = SAVE_INTERVAL.max(save_began.elapsed() * SAVE_FACTOR);
             if self.is_stopped() {
                 return;
             }
@@ -264,10 +278,10 @@ impl<M: SearchModel> SearchShared<M> {
     }
 
     /// Recomputes the steps that lead from each fingerprint to the next.
-    fn rebuild_path(&self, trail: &HashPath) -> Vec<M::Step> {
+    fn rebuild_path(&self, fingerprints: &HashPath) -> Vec<M::Step> {
         let mut cache = M::Cache::default();
         let mut last = self.first_state();
-        let path = trail[1..].iter().map(|wanted| {
+        let path = fingerprints[1..].iter().map(|wanted| {
             let step = self.find_successor(&mut cache, &last, *wanted);
             let (step, next) = step.expect("an action that leads to the next state");
             last = next;
@@ -302,6 +316,8 @@ impl<M: SearchModel> SearchShared<M> {
     }
 }
 
+/// Begins to load `value` into the processor's cache. The hash tables of the child modules use this
+/// ahead of a lookup.
 fn prefetch<T>(value: *const T) {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: a prefetch reads nothing that the program could notice.

@@ -1,8 +1,10 @@
-//! Keeps the fingerprints that do not fit in memory in sorted files, called *runs*.
+//! Lets a search go on when the fingerprints of its visited states no longer fit in memory. They
+//! move to sorted files, which are called *runs*, as in external sorting.
 //!
-//! A file is written once, from a full table or from two files that it replaces. A look-up reads
-//! the one KiB that could hold the fingerprint, and a Bloom filter avoids most look-ups of absent
-//! fingerprints.
+//! A file is written once, from a full table or from two files that it replaces. Two small
+//! structures for each file stay in memory. A Bloom filter rules out most absent fingerprints. An
+//! index of *buckets* lets any other look-up read only the part that could hold the fingerprint,
+//! about one KiB or less.
 //!
 //! The files have no names, so they disappear with the process, however it ends.
 
@@ -13,7 +15,7 @@ use std::path::PathBuf;
 use super::checkpoint::read_u64;
 use crate::checking::limits::resident;
 
-/// The least number of fingerprints that one look-up reads.
+/// The average bucket of a file has between this many fingerprints and twice as many.
 const BUCKET: u64 = 64;
 
 /// Filter bits per fingerprint: one in a hundred absent fingerprints passes.
@@ -43,12 +45,14 @@ pub(super) struct SpillFiles {
 /// A file of sorted fingerprints, with its index and its filter in memory.
 struct SortedRun {
     file: File,
+    /// The number of fingerprints.
     length: u64,
     /// For each bucket, the number of smaller fingerprints. The highest bits of a fingerprint
     /// select its bucket.
     starts: Vec<u64>,
     /// The number of low bits that do not select the bucket.
     shift: u32,
+    /// The Bloom filter. All bits of a fingerprint lie in one word; see `filter_bits`.
     filter: Vec<u64>,
 }
 
@@ -73,9 +77,13 @@ impl SpillFiles {
         Ok(false)
     }
 
-    /// Writes at most `most` sorted fingerprints to a file.
-    pub(super) fn write(&mut self, most: u64, hashes: impl Iterator<Item = u64>) -> io::Result<()> {
-        let mut writer = RunWriter::new(&self.config, most)?;
+    /// Writes at most `capacity` sorted fingerprints to a file.
+    pub(super) fn write(
+        &mut self,
+        capacity: u64,
+        hashes: impl Iterator<Item = u64>,
+    ) -> io::Result<()> {
+        let mut writer = RunWriter::new(&self.config, capacity)?;
         for hash in hashes {
             writer.push(hash)?;
         }
@@ -90,22 +98,23 @@ impl SpillFiles {
         mut next: impl FnMut() -> io::Result<u64>,
     ) -> io::Result<()> {
         // A batch fills an eighth of the memory, at 8 bytes per fingerprint.
-        let part = (self.config.memory / 64).max(1 << 16);
+        let batch_max = (self.config.memory / 64).max(1 << 16);
         let mut left = count;
         while left > 0 {
-            let some = left.min(part);
-            let hashes = (0..some).map(|_| next());
+            let batch_size = left.min(batch_max);
+            let hashes = (0..batch_size).map(|_| next());
             let mut hashes = hashes.collect::<io::Result<Vec<u64>>>()?;
             hashes.sort_unstable();
             hashes.dedup();
-            self.write(some, hashes.into_iter())?;
+            self.write(batch_size, hashes.into_iter())?;
             self.merge()?;
-            left -= some;
+            left -= batch_size;
         }
         Ok(())
     }
 
-    /// Merges files until each is at least twice as long as the next.
+    /// Merges files until each is at least twice as long as the next. That keeps them few, since a
+    /// look-up may have to try each.
     pub(super) fn merge(&mut self) -> io::Result<()> {
         while let [.., one, other] = &*self.runs
             && one.length < 2 * other.length
@@ -119,17 +128,17 @@ impl SpillFiles {
 
     fn merge_pair(&self, one: &SortedRun, other: &SortedRun) -> io::Result<SortedRun> {
         let mut writer = RunWriter::new(&self.config, one.length + other.length)?;
-        let (mut ones, mut others) = (one.reader()?, other.reader()?);
-        let (mut one, mut other) = (ones.next().transpose()?, others.next().transpose()?);
+        let (mut left, mut right) = (one.reader()?, other.reader()?);
+        let (mut left_head, mut right_head) = (left.next().transpose()?, right.next().transpose()?);
         // Write the smaller fingerprint. If both files have it, both advance, so it is written
         // once.
-        while let Some(hash) = one.into_iter().chain(other).min() {
+        while let Some(hash) = left_head.into_iter().chain(right_head).min() {
             writer.push(hash)?;
-            if one == Some(hash) {
-                one = ones.next().transpose()?;
+            if left_head == Some(hash) {
+                left_head = left.next().transpose()?;
             }
-            if other == Some(hash) {
-                other = others.next().transpose()?;
+            if right_head == Some(hash) {
+                right_head = right.next().transpose()?;
             }
         }
         writer.finish()
@@ -174,10 +183,11 @@ struct RunWriter {
 }
 
 impl RunWriter {
-    fn new(config: &SpillConfig, most: u64) -> io::Result<Self> {
+    /// Creates an empty file, whose index and filter are sized for `capacity` fingerprints.
+    fn new(config: &SpillConfig, capacity: u64) -> io::Result<Self> {
         let file = tempfile::tempfile_in(&config.folder)?;
         // The number of buckets is a power of two, and at least two.
-        let bits = (most / BUCKET).max(2).ilog2();
+        let bits = (capacity / BUCKET).max(2).ilog2();
         Ok(RunWriter {
             to: BufWriter::with_capacity(1 << 16, file.try_clone()?),
             run: SortedRun {
@@ -185,7 +195,7 @@ impl RunWriter {
                 length: 0,
                 starts: Vec::with_capacity((1 << bits) + 1),
                 shift: u64::BITS - bits,
-                filter: vec![0; (most * FILTER_BITS / 64 + 1) as usize],
+                filter: vec![0; (capacity * FILTER_BITS / 64 + 1) as usize],
             },
         })
     }

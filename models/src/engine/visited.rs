@@ -4,9 +4,16 @@
 //! so that there is never a second copy of the whole. A fingerprint's highest bits determine its
 //! slot, so a growing segment is read and written in order.
 //!
-//! Threads insert without locks while they hold the table open. All of them release it before a
-//! segment grows. If the table may not grow any more, its content moves to a file
-//! ([`super::spill`]) and it starts again empty.
+//! Each thread of a search repeats these steps:
+//!
+//! 1. `open` takes the table's read lock, and returns a guard.
+//! 2. The thread inserts a batch of fingerprints through the guard, with atomic operations only.
+//! 3. Dropping the guard updates the counts, and notes whether a segment is full.
+//! 4. `grow` takes the write lock, if that is needed, and enlarges the full segments.
+//!
+//! If memory is short, step 4 *spills* instead: the table's content moves to a file
+//! ([`super::spill`]), and it starts again empty. A fingerprint that is new to the table must then
+//! also be looked up in the files.
 
 use std::cell::Cell;
 use std::io;
@@ -20,8 +27,8 @@ use super::spill::{SpillConfig, SpillFiles};
 /// The base-2 logarithm of the number of segments.
 const SEGMENT_BITS: u32 = 2;
 
-/// The minimum size of a segment, per thread: much more than a thread adds before releasing the
-/// table.
+/// The minimum size of a segment, per thread. A segment cannot grow during a batch, so the
+/// slots that `LOAD_MAX` leaves free must be enough for one batch of every thread.
 const SLOTS_MIN: usize = 1 << 15;
 
 /// The share of used slots at which a segment grows by half.
@@ -30,9 +37,12 @@ const LOAD_MAX: (usize, usize) = (4, 5);
 /// The set of visited fingerprints that all threads share.
 pub(super) struct VisitedSet {
     table: RwLock<VisitedTable>,
-    must_grow: AtomicBool,
-    /// The number of fingerprints, readable without waiting for the table.
+    /// True if the table must grow or spill.
+    needs_room: AtomicBool,
+    /// The number of different fingerprints, in memory and in files. It can be read without the
+    /// lock.
     count: AtomicU64,
+    /// The first failure to use the files, which ends the search.
     error: OnceLock<String>,
 }
 
@@ -56,7 +66,7 @@ pub(super) struct VisitedGuard<'a> {
     /// Additions to each segment that are not counted there yet.
     added: [Cell<u32>; 1 << SEGMENT_BITS],
     /// The number of those additions that were already in a file.
-    known: Cell<u32>,
+    already_spilled: Cell<u32>,
 }
 
 impl VisitedSet {
@@ -70,7 +80,7 @@ impl VisitedSet {
                 slots_min,
                 spilled: spill.map(SpillFiles::new),
             }),
-            must_grow: AtomicBool::new(false),
+            needs_room: AtomicBool::new(false),
             count: AtomicU64::new(0),
             error: OnceLock::new(),
         }
@@ -81,13 +91,13 @@ impl VisitedSet {
             set: self,
             table: self.table.read().unwrap_or_else(PoisonError::into_inner),
             added: [const { Cell::new(0) }; 1 << SEGMENT_BITS],
-            known: Cell::new(0),
+            already_spilled: Cell::new(0),
         }
     }
 
     /// Grows or spills the table, if that is due. The caller must not hold a guard.
     pub(super) fn grow(&self) {
-        if !self.must_grow.load(Ordering::Relaxed) {
+        if !self.needs_room.load(Ordering::Relaxed) {
             return;
         }
         let table = self.table.write();
@@ -95,10 +105,11 @@ impl VisitedSet {
         if let Err(error) = table.make_room() {
             self.fail(&error);
         }
-        self.must_grow.store(false, Ordering::Relaxed);
+        self.needs_room.store(false, Ordering::Relaxed);
     }
 
-    /// Schedules a table that has grown to move to a file, if the process uses too much memory.
+    /// Makes the next `grow` spill the table, if the process uses too much memory. A table of the
+    /// minimum size stays, because spilling it would free nothing.
     pub(super) fn check_memory(&self) {
         // Do not wait while files are merged.
         let Ok(table) = self.table.try_read() else {
@@ -106,7 +117,7 @@ impl VisitedSet {
         };
         let is_too_much = |it: &SpillFiles| table.is_large() && it.exceeds_limit(0);
         if table.spilled.as_ref().is_some_and(is_too_much) {
-            self.must_grow.store(true, Ordering::Relaxed);
+            self.needs_room.store(true, Ordering::Relaxed);
         }
     }
 
@@ -189,14 +200,15 @@ impl VisitedTable {
         // twice, which adds a quarter.
         let slots = self.segments.iter().map(|it| it.slots.len());
         let bytes = slots.sum::<usize>() * size_of::<u64>();
-        let more = match self.segments.iter().any(TableSegment::is_full) {
+        let bytes_to_grow = match self.segments.iter().any(TableSegment::is_full) {
             true => bytes / 4 * 3,
+            // Nothing has to grow, but `check_memory` may have asked to spill.
             false if self.is_large() => 0,
             // Another thread has made room already.
             false => return Ok(()),
         };
         let spilled = self.spilled.as_mut();
-        if let Some(spilled) = spilled.filter(|it| it.exceeds_limit(more)) {
+        if let Some(spilled) = spilled.filter(|it| it.exceeds_limit(bytes_to_grow)) {
             let most = self.segments.iter().map(|it| it.used() as u64).sum();
             // The highest bits select the segment, so sorted segments are in order as a whole.
             let sorted = self.segments.iter_mut().flat_map(|segment| {
@@ -240,24 +252,26 @@ impl VisitedGuard<'_> {
     /// Returns whether no file has the fingerprint. Only the thread that put it into the table
     /// calls this.
     fn is_new_to(&self, spilled: &SpillFiles, hash: u64) -> bool {
-        let is_known = spilled.contains(hash).unwrap_or_else(|error| {
+        let is_in_file = spilled.contains(hash).unwrap_or_else(|error| {
+            // The search ends with this error, so the state need not be explored.
             self.set.fail(&error);
             true
         });
-        self.known.update(|known| known + u32::from(is_known));
-        !is_known
+        self.already_spilled
+            .update(|count| count + u32::from(is_in_file));
+        !is_in_file
     }
 }
 
 impl Drop for VisitedGuard<'_> {
     fn drop(&mut self) {
         let added = self.added.each_ref().map(Cell::get);
-        let new = added.iter().sum::<u32>() - self.known.get();
+        let new = added.iter().sum::<u32>() - self.already_spilled.get();
         self.set.count.fetch_add(new.into(), Ordering::Relaxed);
         for (segment, added) in self.table.segments.iter().zip(added) {
             segment.used.fetch_add(added as usize, Ordering::Relaxed);
             if added > 0 && segment.is_full() {
-                self.set.must_grow.store(true, Ordering::Relaxed);
+                self.set.needs_room.store(true, Ordering::Relaxed);
             }
         }
     }
@@ -305,14 +319,14 @@ impl TableSegment {
     fn insert(&self, hash: u64, first: usize) -> bool {
         let slots = self.slots[first..].iter().chain(&self.slots[..first]);
         for slot in slots {
-            let mut known = slot.load(Ordering::Relaxed);
-            if known == 0 {
+            let mut stored = slot.load(Ordering::Relaxed);
+            if stored == 0 {
                 let taken = slot.compare_exchange(0, hash, Ordering::Relaxed, Ordering::Relaxed);
                 let Err(other) = taken else { return true };
                 // Another thread took the slot, perhaps for the same fingerprint.
-                known = other;
+                stored = other;
             }
-            if known == hash {
+            if stored == hash {
                 return false;
             }
         }

@@ -51,7 +51,7 @@ struct ExploredModels {
     check: AnyModel,
     /// The model that lists the steps for the user.
     by_hand: AnyModel,
-    /// True if a request that is refused at once is left out.
+    /// True if the user is not offered requests that a node would refuse without any change.
     skips_refusals: bool,
     /// The model for each target. The memory of a model's cache is never freed, so a new model for
     /// each search would leak. Later searches for the same target reuse this one.
@@ -144,6 +144,7 @@ fn by_hand_model(
 }
 
 impl ClusterState {
+    /// Wraps a state for the explorer.
     fn shared(models: Arc<ExploredModels>, mut state: AnyCluster) -> Arc<dyn ExploredState> {
         // A state counts down the events that the bounds allow. Refill these budgets after each
         // step, so that they never run out.
@@ -181,7 +182,7 @@ impl ClusterState {
     }
 
     /// Returns the state without the violation of the last step, which would hide later violations.
-    fn unbroken(&self) -> AnyCluster {
+    fn without_violation(&self) -> AnyCluster {
         let mut state = self.state.clone();
         state.broken = None;
         state
@@ -211,7 +212,7 @@ impl ExploredState for ClusterState {
 
     fn take(&self, index: usize) -> Option<(ExploredStep, Arc<dyn ExploredState>)> {
         let (model, action) = (&self.models.by_hand, self.enabled().get(index)?);
-        let before = self.unbroken();
+        let before = self.without_violation();
         let after = model.successor(&before, action);
 
         // The browser shows a step at its node or at its message. A slot is a message's place in
@@ -297,15 +298,17 @@ impl ExploredState for ClusterState {
         let models = &self.models;
         let build = || {
             let mut model = models.check.uncached().judging_only(Some(target));
-            // Most reductions apply only if they are enabled below, and no property reads a part of
-            // the state that they affect. So pretending that everything is read turns them off.
+            // Most reductions need two things: `reductions` below must enable them, and `read` must
+            // show that no property reads a part of the state that they affect. Unless the system
+            // vouches for them, turn them off by pretending that everything is read.
             model.read = match model.is_vouched_for {
                 true => Parts::NONE,
                 false => Parts::ALL,
             };
             model.settings.reductions = Reductions {
                 at_once: model.settings.reductions.at_once,
-                // Dead messages must stay if they may have an effect, or if that is the target.
+                // `dead` drops the messages that the system declares harmless. They must stay if
+                // that declaration may be wrong, or if the target is to show that it is.
                 dead: model.is_vouched_for
                     && models.bug.is_none()
                     && target != ABOUT_DEAD_MESSAGES.0,
@@ -320,9 +323,9 @@ impl ExploredState for ClusterState {
         let mut model = searches.entry(target).or_insert_with(build).fresh_copy();
         drop(searches);
 
-        // Start from this state. Check all of its nodes, and not only those that the last action
-        // changed.
-        model.start = model.intern_state(&self.unbroken());
+        // Start from this state, with as many further events as `budget` allows. Check all of its
+        // nodes, and not only those that the last action changed.
+        model.start = model.intern_state(&self.without_violation());
         model.start.reset_budget(budget);
         model.start.touched = ALL_TOUCHED;
 

@@ -36,6 +36,7 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
         usual.with_nodes(nodes).with(Limit::InFlight, room)
     };
 
+    // A generated search needs no name.
     let base = |bounds, weight| Base {
         profile: Profile::new("", bounds),
         weight,
@@ -59,8 +60,8 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
     // A default check skips the predefined searches that are marked `is_on_request`, because the
     // generated ones are wider. But such a search may name an optional property, which no other
     // search checks. Give that property a base of its own.
-    let replaced = spec.profiles().into_iter().filter(|it| it.is_on_request);
-    for property in replaced.filter_map(|it| it.property) {
+    let skipped = spec.profiles().into_iter().filter(|it| it.is_on_request);
+    for property in skipped.filter_map(|it| it.property) {
         bases.push(Base {
             profile: Profile::new("", usual).judging(property),
             weight: SMALL_SHARE,

@@ -1,9 +1,10 @@
 //! Decides how the searches that a default check generates may grow, and which of them runs first.
 //!
 //! The recipe of a search is a *mix*: an *origin*, plus *features*. The origin is a small search (a
-//! *base*), or a search that the system predefines (a *written search*). A feature is a kind of
-//! event, such as a crash. If its `event` is `None`, it is a setting. `Ingredients` lists a
-//! system's origins and features.
+//! *base*), or a search that the system predefines (a *written search*). A feature is either a kind
+//! of event, such as a crash, or a value of a setting. In the code, an event is a `Limit`, and a
+//! feature whose `event` is `None` is a setting. `Ingredients` lists a system's origins and
+//! features.
 //!
 //! A *direction* widens a mix by one step. It either adds a feature, or makes disk writes *staged*:
 //! a write then completes in a step of its own, and not at once (*atomic*).
@@ -12,7 +13,8 @@
 //!
 //! The search with the lowest *price* runs first. That is its expected number of states, but not
 //! all states are worth the same. Most published bugs need a few writes, reads and timeouts, and at
-//! most one fault. So faults and further events multiply the price. For 10,000 expected states:
+//! most one fault. So each fault multiplies the price, and so does each event beyond the usual
+//! number, which is 2 for writes. `factor_of` has these numbers. For 10,000 expected states:
 //!
 //! | added to a base | price |
 //! |---|---|
@@ -29,17 +31,17 @@ use super::mix::{Direction, Mix, Origin};
 use super::sizes::Prediction;
 use crate::definition::bounds::Limit;
 
-/// The maximum number of added faults or operator requests of one kind. A node needs three
-/// membership changes: to join, to become a voter, and to leave.
+/// The maximum number of added faults or operator requests of one kind. Three are enough for the
+/// whole life of a member: it joins, becomes a voter, and leaves.
 pub(super) const FAULTS_MAX: u8 = 3;
 
 /// The maximum number of added events of each kind in [`WORK`]. Only a protocol with hardly any
 /// states gets there.
 const WORK_MAX: u8 = 6;
 
-/// The maximum by which a search may raise its limit on the messages in flight, their *room*. With
-/// more, a search is hardly smaller than one without that limit.
-const ROOM_MAX: u8 = 2;
+/// The maximum by which a search may raise its limit on the messages in flight. That limit exists
+/// to keep the search small. If it is raised further, it hardly saves any states.
+const IN_FLIGHT_RAISE_MAX: u8 = 2;
 
 /// The events with which a system does its work.
 const WORK: [Limit; 5] = [
@@ -50,19 +52,24 @@ const WORK: [Limit; 5] = [
     Limit::Ticks,
 ];
 
-/// The events that are added to a written search. Each can disturb nearly any work of a protocol.
+/// The only events that may be added to a written search. Each can disturb nearly any work of a
+/// protocol.
 const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashes];
 
 /// The factors on the price for staged disk writes, and for a setting.
 const STAGED_FACTOR: u64 = 3;
 const SETTING_FACTOR: u64 = 6;
 
-/// The factor for a search that is expected to have no other states than a narrower one.
+/// The factor for a search that `seems_idle`: one of its directions has had no effect in the
+/// searches that are one step narrower. It will probably find no new states.
 const IDLE_FACTOR: u64 = 16;
 
-/// A search is expected to lack some percentage of the kinds of steps, such as votes, that other
-/// searches from its origin took. Its price doubles for each 10 percent. More writes without any
-/// election lead to many states, but to nothing new.
+/// The percentage of `missing_kinds` that doubles a price.
+///
+/// A search can be large, and still exercise little of the protocol. More writes without any
+/// election lead to many states, but never to a vote. So the prediction estimates which percentage
+/// of the kinds of steps a search will lack. If another search from its origin took 50 kinds, and
+/// this one is expected to take 40, it lacks 20 percent, and its price is multiplied by 4.
 const MISSING_KINDS_TO_DOUBLE: u32 = 10;
 
 /// The only factor in a system that declares its own bases. It applies to each distinct feature
@@ -82,7 +89,7 @@ impl Ingredients {
         directions
     }
 
-    /// The directions in which this mix is wider than its origin.
+    /// The directions in which this mix is already wider than its origin.
     pub(super) fn directions_to(&self, mix: &Mix) -> Vec<Direction> {
         let features = mix.counts().map(|(feature, _)| feature);
         let mut directions: Vec<Direction> = features.map(Direction::Feature).collect();
@@ -93,7 +100,8 @@ impl Ingredients {
     }
 
     /// Returns whether searches from this origin start with atomic disk writes, which leave fewer
-    /// states. Two nodes have so few states that they can afford staged writes from the start.
+    /// states. Only bases do. But one or two nodes have so few states that they can afford
+    /// staged writes from the start.
     pub(super) fn begins_atomic(&self, origin: Origin) -> bool {
         matches!(origin, Origin::Base(index) if self.bases[index].profile.bounds.nodes > 2)
     }
@@ -102,7 +110,7 @@ impl Ingredients {
     fn may_add(&self, mix: &Mix, index: usize) -> bool {
         let feature = &self.features[index];
         let is_offered = match mix.origin {
-            // A base without a limit on the messages in flight cannot get more room.
+            // 0 means that the base has no limit on the messages in flight, so none can be raised.
             Origin::Base(base) if feature.event == Some(Limit::InFlight) => {
                 self.bases[base].profile.bounds.get(Limit::InFlight) > 0
             }
@@ -115,7 +123,7 @@ impl Ingredients {
         let most = match feature.event {
             // A setting is either on or off.
             None => 1,
-            Some(Limit::InFlight) => ROOM_MAX,
+            Some(Limit::InFlight) => IN_FLIGHT_RAISE_MAX,
             Some(limit) if WORK.contains(&limit) => WORK_MAX,
             Some(_) => FAULTS_MAX,
         };
@@ -132,6 +140,7 @@ impl Ingredients {
         let mut factors = Vec::new();
         let has_own_bases = self.is_declared();
         if has_own_bases {
+            // `counts` has one item for each distinct feature.
             factors.extend(mix.counts().skip(2).map(|_| THIRD_FEATURE_FACTOR));
         } else {
             let events = mix

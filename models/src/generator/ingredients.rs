@@ -40,13 +40,16 @@ pub struct Ingredients {
     /// The number of states that all generated searches may take, if the system sets it.
     pub(super) budget: Option<u64>,
     /// The bounds of all written searches, including those that run only on request.
-    own_bounds: Vec<Bounds>,
+    written_bounds: Vec<Bounds>,
+    /// All settings of the system.
     settings: &'static [Setting],
-    /// The values that real servers give to the settings, where the model's defaults differ.
+    /// The values that real servers give to the settings, where the model's defaults differ. Every
+    /// base has these values, unless a feature gives another.
     server_settings: &'static [(&'static str, u8)],
     /// True if the bases are declared, and false if they are derived.
     is_declared: bool,
-    /// True if a message may stay in flight forever.
+    /// True if a message may stay in flight forever. Only then does the generator try an unlimited
+    /// number of duplicates.
     pub(super) may_keep_messages: bool,
 }
 
@@ -72,9 +75,10 @@ impl Ingredients {
         }
 
         let mut written = spec.profiles();
-        let own_bounds = written.iter().map(|profile| profile.bounds).collect();
+        let written_bounds = written.iter().map(|profile| profile.bounds).collect();
         written.retain(|profile| !profile.is_on_request);
-        // The usual prefix depends on the bounds. Fix it now, so that wider searches keep it.
+        // A search that names no prefix (`from`) gets the usual one for its bounds. Widening could
+        // change that choice, so record it now: wider searches must begin in the same state.
         let base_profiles = bases.iter_mut().map(|base| &mut base.profile);
         for profile in base_profiles.chain(&mut written) {
             let usual = spec.usual_start(&profile.bounds).unwrap_or(START);
@@ -85,6 +89,8 @@ impl Ingredients {
         for Base { profile, .. } in &mut bases {
             profile.bounds = with_settings(profile.bounds, settings, server_settings);
         }
+
+        // A setting that every derived base has already would widen nothing.
         let mut features = derived::features(spec, &bases);
         if !is_declared {
             features.retain(|feature| !derived::is_in_all_bases(feature, &bases, settings));
@@ -95,7 +101,7 @@ impl Ingredients {
             written,
             features,
             budget: spec.generated_states,
-            own_bounds,
+            written_bounds,
             settings,
             server_settings,
             is_declared,
@@ -103,14 +109,15 @@ impl Ingredients {
         }
     }
 
-    /// Keeps all searches within the user's own bounds, such as `--nodes 5 --crashes 0`.
-    /// `apply_user` overwrites the bounds of a search with those. Features that it would undo are
-    /// left out.
+    /// Keeps all searches within the bounds from the command line, such as `--nodes 5 --crashes 0`.
+    /// `apply_user` overwrites the bounds of a search with those. It would undo some features, here
+    /// `crashes`, so they are left out.
     pub fn fix_bounds(&mut self, apply_user: impl Fn(Bounds) -> Bounds) {
         self.restrict_bases(&apply_user);
         self.restrict_features(&apply_user);
     }
 
+    /// Applies the user's bounds to each base, and drops the bases that have become needless.
     fn restrict_bases(&mut self, apply_user: &dyn Fn(Bounds) -> Bounds) {
         let mut bases: Vec<Base> = Vec::new();
         for mut base in std::mem::take(&mut self.bases) {
@@ -118,8 +125,8 @@ impl Ingredients {
             base.profile.bounds = apply_user(original);
             let is_duplicate = bases.iter().any(|other| other.profile == base.profile);
             let is_resized = base.profile.bounds.nodes != original.nodes;
-            // Most bases with a small share exist to try another size, which the user has ruled
-            // out.
+            // Most bases with a small share exist only to try another number of nodes. If the user
+            // has overridden that number, such a base is of no use.
             let has_lost_purpose = base.weight < FULL_SHARE && is_resized;
             if has_lost_purpose || is_duplicate {
                 continue;
@@ -136,6 +143,7 @@ impl Ingredients {
         self.bases = bases;
     }
 
+    /// Drops the features that the user's bounds would undo, or have already added.
     fn restrict_features(&mut self, apply_user: &dyn Fn(Bounds) -> Bounds) {
         // The user's bounds treat all bases alike, so test the features on the first.
         let base = self.bases[0].profile.bounds;
@@ -195,8 +203,8 @@ impl Ingredients {
     /// of at most its size count. The size of a declared base is the system's own choice, so all
     /// count.
     fn halts_max(&self, nodes: u8) -> u8 {
-        let own_bounds = self.own_bounds.iter();
-        let comparable = own_bounds.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
+        let written_bounds = self.written_bounds.iter();
+        let comparable = written_bounds.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
         comparable
             .map(|bounds| bounds.get(Limit::Halts))
             .max()
@@ -219,9 +227,15 @@ impl Ingredients {
         })
     }
 
-    /// Returns the features that can occur in a search within `bounds`. The search records which of
-    /// them really occur on one path, so that the generator learns which pairs are covered. The
-    /// events of the base do not count, since they only get the system going.
+    /// Returns the features that can occur in a search within `bounds`, each with the counts of
+    /// events at which it has occurred.
+    ///
+    /// The generator wants each pair of features to occur together on some path, such as a crash
+    /// and a retry. Bounds that allow both do not guarantee that. So the search watches these
+    /// features, and records which of them really occur on one path.
+    ///
+    /// The events of the base only get the system going. If the base has one election, the feature
+    /// `elections` therefore occurs with the second.
     pub(super) fn watched(&self, base: &Bounds, bounds: &Bounds) -> Vec<WatchedFeature> {
         let mut watched = Vec::new();
         for (index, feature) in self.features.iter().enumerate() {
@@ -229,8 +243,8 @@ impl Ingredients {
                 // A higher limit on the messages in flight is no event that could occur.
                 Some(Limit::InFlight) => continue,
                 Some(limit) => vec![(limit, base.get(limit).saturating_add(1))],
-                // A setting can count as occurring once each event that it needs has happened at
-                // least once.
+                // A setting is no event. It has occurred when each kind of event that it needs has
+                // happened.
                 None => feature.needs.iter().map(|(limit, _)| (*limit, 1)).collect(),
             };
             let mut settings = feature.settings.iter();

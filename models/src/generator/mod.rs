@@ -26,6 +26,17 @@
 //! - The searches that a system predefines are called *written*. They count as complete, and are
 //!   widened too: by an election, a timeout or a crash, or by the settings of real servers.
 //! - Each setting of a user's protocol is tried at its least value, and at one above its default.
+//! - A search may first allow any number of duplicates or crashes, as a *trial*. If that grows too
+//!   large, the mix is searched again with its finite bounds.
+//!
+//! A mix passes through these methods:
+//!
+//! 1. `enqueue` prices it.
+//! 2. `fill` takes it from the queue. Unless its result is known already, `search_of` turns it into
+//!    a search, for which states are reserved.
+//! 3. `record` replaces the reservation with the real cost.
+//! 4. `follow_up` queues the wider mixes. If the search was cut, it queues the same mix with a
+//!    higher limit.
 //!
 //! # The budget
 //!
@@ -185,7 +196,7 @@ impl GeneratedSearch {
 
 /// The way a search ended, as far as the generator cares.
 #[derive(Clone)]
-enum Size {
+enum SearchEnd {
     Complete(Complete),
     /// The search was cut at this number of states.
     CutAt(u64),
@@ -218,13 +229,18 @@ impl Pass {
 pub struct Generator {
     /// The system's bases, written searches and features.
     ingredients: Ingredients,
+    /// The waiting mixes. The queue also counts the states that each base has spent.
     queue: MixQueue,
+    /// The sizes of the complete mixes, from which those of wider ones are predicted.
     sizes: Sizes,
-    searched: FxHashMap<SearchKey, Size>,
+    /// The end of each search that has run, so that another mix with the same search need not run.
+    searched: FxHashMap<SearchKey, SearchEnd>,
     /// The mixes that were cut at the largest size, with that size.
     too_large: Vec<(u64, Mix)>,
+    /// The pairs of features that have met.
     met: MetPairs,
     failed_trials: FailedTrials,
+    /// The budget of this generator, which in a sharded check is only a part of `whole_budget`.
     budget: u64,
     /// The budget of all shards of the check together.
     whole_budget: u64,
@@ -278,7 +294,7 @@ impl Generator {
         let has_other_settings = self.ingredients.as_in_servers(bounds) != bounds;
         for (is_atomic, states) in [(false, states), (true, states / ATOMIC_DIVISOR)] {
             let written = Mix::plain(Origin::Written(index), is_atomic);
-            self.follow_up(&written, Size::Complete(Complete::with_size(states)));
+            self.follow_up(&written, SearchEnd::Complete(Complete::with_size(states)));
             if has_other_settings {
                 let in_servers = Mix::plain(Origin::WrittenAsInServers(index), is_atomic);
                 self.enqueue(Prediction::of_size(states * SERVER_GROWTH), in_servers);
@@ -312,15 +328,16 @@ impl Generator {
     /// `has_run`.
     pub fn keep_share(&mut self, (number, count): (usize, usize), has_run: impl Fn(&str) -> bool) {
         let Ingredients { bases, written, .. } = &self.ingredients;
+        // The total weight of each shard's bases, and the number of each base's shard.
         let mut loads = vec![0; count];
         let mut owners = vec![0; bases.len()];
         // Give each base, largest first, to the shard with the least load.
         let mut largest_first = Vec::from_iter(0..bases.len());
         largest_first.sort_by_key(|index| Reverse(bases[*index].weight));
         for index in largest_first {
-            let least = (0..count).min_by_key(|part| loads[*part]).unwrap_or(0);
-            loads[least] += bases[index].weight;
-            owners[index] = least + 1;
+            let lightest = (0..count).min_by_key(|shard| loads[*shard]).unwrap_or(0);
+            loads[lightest] += bases[index].weight;
+            owners[index] = lightest + 1;
         }
 
         self.queue.retain(|mix| match mix.origin {
@@ -330,14 +347,16 @@ impl Generator {
             }
         });
 
-        // The written searches have two full shares: with atomic disk writes, and with staged ones.
-        let of_written = if written.is_empty() {
+        // Cut the budget in proportion to this shard's weight. The written searches weigh two full
+        // shares, one with atomic disk writes and one with staged ones, which all shards divide
+        // equally.
+        let weight_of_written = if written.is_empty() {
             0
         } else {
             2 * FULL_SHARE
         };
-        let own = loads[number - 1] + of_written.div_ceil(count as u64);
-        let all = loads.iter().sum::<u64>() + of_written;
+        let own = loads[number - 1] + weight_of_written.div_ceil(count as u64);
+        let all = loads.iter().sum::<u64>() + weight_of_written;
         self.budget = self
             .budget
             .min(self.budget / all * own * SHARD_PERCENT / 100);
@@ -393,24 +412,24 @@ impl Generator {
             && let Some(waiting) = self.next_waiting(batch, pass)
         {
             let (expected, mix) = (waiting.expected, &waiting.mix);
-            let allowed = expected
+            let states_max = expected
                 .saturating_mul(SURPRISE_MAX)
-                .clamp(STATES_ALLOWED_MIN, self.largest());
-            let mut search = self.search_of(mix.clone(), allowed);
+                .clamp(STATES_ALLOWED_MIN, self.largest_search());
+            let mut search = self.search_of(mix.clone(), states_max);
             // If the result is known, skip the search and go straight to the wider ones.
-            if let Some(size) = self.known_size(&search, allowed) {
-                self.follow_up(mix, size);
+            if let Some(end) = self.known_end(&search, states_max) {
+                self.follow_up(mix, end);
                 continue;
             }
             // Try any number of duplicates or crashes in place of a finite bound. That changes the
             // search, so look it up again.
             self.lift_bounds(&mut search, expected);
-            if let Some(size @ Size::Complete(_)) = self.searched.get(&search.key()).cloned() {
-                self.follow_up(mix, size);
+            if let Some(end @ SearchEnd::Complete(_)) = self.searched.get(&search.key()).cloned() {
+                self.follow_up(mix, end);
                 continue;
             }
 
-            search.reserved = expected.min(allowed);
+            search.reserved = expected.min(states_max);
             // Put off a search that is already in the batch, must wait for the bases, or exceeds
             // the budget.
             let is_in_batch = batch.iter().any(|other| other.key() == search.key());
@@ -442,34 +461,36 @@ impl Generator {
 
     /// Returns the result of a search that need not run, because a search with the same states has
     /// run.
-    fn known_size(&self, search: &GeneratedSearch, allowed: u64) -> Option<Size> {
+    fn known_end(&self, search: &GeneratedSearch, states_max: u64) -> Option<SearchEnd> {
         if let Some(equal) = self.sizes.find_equal(&self.ingredients, &search.mix) {
-            return Some(Size::Complete(equal));
+            return Some(SearchEnd::Complete(equal));
         }
 
         // A search without a limit on the messages in flight contains every search with such a
-        // limit.
+        // limit. For this limit, 0 means none.
         let (bounds, from, property, is_atomic) = search.key();
         let unlimited = (bounds.with(Limit::InFlight, 0), from, property, is_atomic);
-        if let Some(size @ Size::Complete(_)) = self.searched.get(&unlimited) {
-            return Some(size.clone());
+        if let Some(end @ SearchEnd::Complete(_)) = self.searched.get(&unlimited) {
+            return Some(end.clone());
         }
 
         match self.searched.get(&search.key())? {
             // A search that was cut is worth repeating with a higher limit.
-            Size::CutAt(before) if *before < allowed => None,
-            size => Some(size.clone()),
+            SearchEnd::CutAt(old_limit) if *old_limit < states_max => None,
+            end => Some(end.clone()),
         }
     }
 
     /// Records the outcome of a search. `outcome` is `None` if the search could not begin, or has
     /// infinitely many states.
     pub fn record(&mut self, search: &GeneratedSearch, outcome: Option<&SearchOutcome>) {
-        let allowed = search.extras.states_max.unwrap_or(STATES_ALLOWED_MAX);
-        let (size, mut spent) = match outcome {
-            None => (Size::Impossible, 0),
+        let states_max = search.extras.states_max.unwrap_or(STATES_ALLOWED_MAX);
+        let (end, mut spent) = match outcome {
+            None => (SearchEnd::Impossible, 0),
             // A search that was cut has used up its limit, even if it reports fewer states.
-            Some(outcome) if outcome.report.is_cut_short => (Size::CutAt(allowed), allowed),
+            Some(outcome) if outcome.report.is_cut_short => {
+                (SearchEnd::CutAt(states_max), states_max)
+            }
             Some(outcome) => {
                 for meeting in &outcome.meetings {
                     self.met.add(*meeting);
@@ -479,7 +500,7 @@ impl Generator {
                     limits_hit: outcome.report.limits_hit.clone(),
                     step_kinds: Some(outcome.step_kinds),
                 };
-                (Size::Complete(complete), 0)
+                (SearchEnd::Complete(complete), 0)
             }
         };
 
@@ -496,13 +517,13 @@ impl Generator {
 
         // A failed trial is queued again, to run with finite bounds.
         if let Some(trial) = &search.trial
-            && !matches!(size, Size::Complete(_))
+            && !matches!(end, SearchEnd::Complete(_))
         {
             self.failed_trials.add(trial, &search.mix);
             return self.enqueue(Prediction::of_size(trial.expected), search.mix.clone());
         }
-        self.searched.insert(search.key(), size.clone());
-        self.follow_up(&search.mix, size);
+        self.searched.insert(search.key(), end.clone());
+        self.follow_up(&search.mix, end);
     }
 
     /// The size of a complete search, from which the sizes of wider searches are predicted.
@@ -516,7 +537,7 @@ impl Generator {
     }
 
     /// The maximum number of states of one search.
-    fn largest(&self) -> u64 {
+    fn largest_search(&self) -> u64 {
         (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
     }
 
@@ -536,13 +557,15 @@ impl Generator {
             return false;
         }
 
-        let distinct = |mix: &Mix| Vec::from_iter(mix.counts().map(|(feature, _)| feature));
+        // Beyond the budget, a search must serve a missing pair, as `Pass` describes.
+        let distinct_features =
+            |mix: &Mix| Vec::from_iter(mix.counts().map(|(feature, _)| feature));
         let admits_one_feature = match pass {
             Pass::Usual => false,
             Pass::SingleFeatures => mix.features.len() == 1,
             Pass::RepeatedFeatures => true,
         };
-        let serves_missing_pair = match (mix.origin, &distinct(mix)[..]) {
+        let serves_missing_pair = match (mix.origin, &distinct_features(mix)[..]) {
             (Origin::Base(_), [one]) if admits_one_feature => {
                 self.met.lacks_partner(&self.ingredients, *one)
             }
@@ -554,7 +577,7 @@ impl Generator {
         // One search of a pair at a time is enough, since the pair may meet in it.
         let is_pair_in_batch = batch
             .iter()
-            .any(|other| distinct(&other.mix) == distinct(mix));
+            .any(|other| distinct_features(&other.mix) == distinct_features(mix));
         let beyond_budget = total - self.exhausted_at.unwrap_or(self.budget);
         serves_missing_pair && !is_pair_in_batch && beyond_budget <= self.budget / 2
     }
@@ -592,20 +615,20 @@ impl Generator {
     }
 
     /// Queues the searches that follow from one that has run.
-    fn follow_up(&mut self, mix: &Mix, size: Size) {
-        match size {
-            Size::Complete(search) => {
+    fn follow_up(&mut self, mix: &Mix, end: SearchEnd) {
+        match end {
+            SearchEnd::Complete(search) => {
                 self.sizes.add(mix.clone(), search);
                 for direction in self.ingredients.directions_from(mix) {
                     self.widen(mix, direction);
                 }
             }
             // Try again with a higher limit.
-            Size::CutAt(allowed) if allowed < self.largest() => {
-                self.enqueue(Prediction::of_size(2 * allowed), mix.clone())
+            SearchEnd::CutAt(states_max) if states_max < self.largest_search() => {
+                self.enqueue(Prediction::of_size(2 * states_max), mix.clone())
             }
-            Size::CutAt(allowed) => self.too_large.push((allowed, mix.clone())),
-            Size::Impossible => {}
+            SearchEnd::CutAt(states_max) => self.too_large.push((states_max, mix.clone())),
+            SearchEnd::Impossible => {}
         }
     }
 
@@ -620,10 +643,10 @@ impl Generator {
         }
     }
 
-    /// Prices a mix and queues it. A search that will be cut costs no more than the largest, and
-    /// can still find a violation.
+    /// Prices a mix and queues it. A mix that is expected to be too large is priced like the
+    /// largest search. It will be cut at that size, and can still find a violation until then.
     fn enqueue(&mut self, prediction: Prediction, mix: Mix) {
-        let states = prediction.states.min(self.largest());
+        let states = prediction.states.min(self.largest_search());
         let price = self.ingredients.price(
             &mix,
             Prediction {
@@ -636,7 +659,7 @@ impl Generator {
 
     /// Returns new random searches: a quarter of a batch, or fewer if nearly all mixes have run.
     fn random_searches(&mut self) -> Vec<GeneratedSearch> {
-        let allowed =
+        let states_max =
             (self.queue.spent() / RANDOM_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX);
         let Some(random) = &mut self.random else {
             return Vec::new();
@@ -646,7 +669,7 @@ impl Generator {
             .map(|_| Mix::random(&self.ingredients, random))
             .collect();
 
-        let searches = mixes.into_iter().map(|mix| self.search_of(mix, allowed));
+        let searches = mixes.into_iter().map(|mix| self.search_of(mix, states_max));
         let new = searches.filter(|search| !self.searched.contains_key(&search.key()));
         new.take(BATCH_MAX / 4).collect()
     }

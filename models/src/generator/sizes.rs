@@ -23,7 +23,8 @@ use super::Ingredients;
 use super::mix::{Direction, Mix, Origin};
 use crate::definition::bounds::Limit;
 
-/// The first event on top of a written search is expected to multiply its states by this.
+/// The first feature on top of a written search is expected to multiply its states by this. No
+/// narrower search of that origin can show the real growth.
 const NEIGHBOUR_GROWTH: u64 = 8;
 
 /// The divisor for the growth that a further crash causes. A crash takes a node back to its disk,
@@ -94,7 +95,7 @@ impl Prediction {
     }
 }
 
-/// The complete searches.
+/// The searches that are complete so far, from which the others are predicted.
 #[derive(Default)]
 pub(super) struct Sizes {
     searches: BTreeMap<Mix, Complete>,
@@ -121,11 +122,12 @@ impl Sizes {
     /// are complete. So a search that was too large to finish blocks the searches that contain it,
     /// and no others.
     pub(super) fn predict(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Prediction> {
+        // `mix.narrower(direction)` takes back one step in any of these directions.
         let directions = ingredients.directions_to(mix);
         let mut prediction = Prediction::of_size(0);
         for &direction in &directions {
-            let narrower = self.states(&mix.narrower(direction)?)?;
-            prediction.states = prediction.states.max(narrower);
+            let states_without_step = self.states(&mix.narrower(direction)?)?;
+            prediction.states = prediction.states.max(states_without_step);
 
             // Take the growth from each search that is one step narrower. In the header's example
             // (b), `direction` is the crash and `other` is the write. In (a), both are the crash.
@@ -134,7 +136,7 @@ impl Sizes {
                 let Some((before, after)) = self.growth(mix, other, direction) else {
                     continue;
                 };
-                let mut expected = narrower * after / before;
+                let mut expected = states_without_step * after / before;
                 if other == direction && ingredients.is_crash(direction) {
                     expected /= CRASH_DISCOUNT;
                 }
@@ -152,6 +154,7 @@ impl Sizes {
         Some(prediction)
     }
 
+    /// Computes `Prediction::missing_kinds`, or returns `None` if the kinds of steps are not known.
     fn missing_kinds(&self, mix: &Mix, directions: &[Direction]) -> Option<u32> {
         let kinds_of =
             |direction: &Direction| self.searches.get(&mix.narrower(*direction)?)?.step_kinds;
@@ -160,8 +163,9 @@ impl Sizes {
         (100 * (most - kinds)).checked_div(most)
     }
 
-    /// Returns the numbers of states before and after a step in `direction`, in the search that is
-    /// one step narrower in `other`.
+    /// Measures the effect that a step in `direction` has had. Starts from `mix` with one step in
+    /// `other` taken back, and returns the numbers of states without and with its last step in
+    /// `direction`. For (b) in the header, that is 10 and 40.
     fn growth(&self, mix: &Mix, other: Direction, direction: Direction) -> Option<(u64, u64)> {
         let with_step = mix.narrower(other)?;
         let before = self.states(&with_step.narrower(direction)?)?;
@@ -169,8 +173,8 @@ impl Sizes {
         Some((before.max(1), self.states(&with_step)?))
     }
 
-    /// Finds a complete search with the same states: it allows one event less, and never hit that
-    /// limit.
+    /// Finds a complete search that has the same states as `mix`, which then need not run. Such a
+    /// search allows one event less, and has never hit that limit.
     pub(super) fn find_equal(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Complete> {
         mix.counts().find_map(|(index, _)| {
             let feature = &ingredients.features[index];

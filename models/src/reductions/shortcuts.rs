@@ -11,8 +11,13 @@
 //! is a pure function. If it has read none of those parts in a visited state, it takes the same
 //! course in every skipped state that the visited state represents.
 //!
-//! The parts include the `GHOST`, which is the system's own record of past events, and the
-//! `BUDGETS`, which count down the events that the bounds still allow.
+//! | part of a state | holds |
+//! |---|---|
+//! | `MACHINES`, `MESSAGES` | the nodes' state machines, and the messages in flight |
+//! | `CLIENTS` | the clients' requests and responses |
+//! | `GHOST` | the system's own record of past events |
+//! | `BUDGETS` | the numbers of events that the bounds still allow |
+//! | `HAD_FAULTS` | the flag that there was a fault |
 //!
 //! A system that [vouches for its judgements](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS) keeps all
 //! shortcuts, whatever it reads.
@@ -59,11 +64,13 @@ impl Shortcut {
     pub(crate) fn revealed_by(self) -> Parts {
         match self {
             Shortcut::Losses => Parts::MESSAGES,
-            // Duplicating such a message spends a budget.
+            // The skipped step would have removed the message, or else spent a duplicate from the
+            // budget.
             Shortcut::IgnoredMessages => Parts::MESSAGES | Parts::BUDGETS,
             // The operation would have failed, and the ghost would have seen the response.
             Shortcut::Refusals => Parts::CLIENTS | Parts::GHOST,
-            // A node that crashes no longer owes its responses.
+            // The crash would have counted as a fault and spent a budget. It would also have
+            // released the node from the responses that it owes to clients.
             Shortcut::IdleCrashes => Parts::HAD_FAULTS | Parts::BUDGETS | Parts::CLIENTS,
             Shortcut::IdleTimeouts => Parts::BUDGETS,
             Shortcut::HarmlessPersists => {
@@ -95,13 +102,15 @@ impl Shortcut {
 }
 
 impl AnyModel {
-    /// Returns whether a shortcut is enabled, and no known read could reveal it.
+    /// Returns whether a shortcut is enabled, and no known read could reveal it. `self.read` has
+    /// the parts that judgements were known to read when this search began.
     #[inline]
     pub(crate) fn uses(&self, shortcut: Shortcut) -> bool {
         shortcut.is_among(self.settings.reductions) && !self.read.overlaps(shortcut.revealed_by())
     }
 
     /// Ends the search if a judgement that has read these parts could notice one of its shortcuts.
+    /// The check then restarts it, with a model from `without_revealed`.
     pub(crate) fn note_read(&self, read: Parts) {
         if self.is_vouched_for {
             return;
@@ -119,20 +128,21 @@ impl AnyModel {
     }
 
     /// Returns the model without the shortcuts that its judgements could notice, as far as that is
-    /// known before a search. `read` has the parts that they read in earlier searches.
-    pub(crate) fn without_revealed(self, spec: &SystemSpec, read: Parts) -> Self {
+    /// known before a search. `read_earlier` has the parts that they read in earlier searches.
+    pub(crate) fn without_revealed(self, spec: &SystemSpec, read_earlier: Parts) -> Self {
         if self.is_vouched_for {
             return self;
         }
 
-        let read = read | self.read | self.read_at_start();
+        let read = read_earlier | self.read | self.read_at_start();
 
         // For most shortcuts, storing `read` in the model is enough, because `uses` tests it. Two
         // reductions are applied by code that sees only the settings, so turn them off there.
         let mut settings = self.settings;
         let reductions = &mut settings.reductions;
-        // The reduction `dead` drops messages that the system declares harmless. A reader of the
-        // messages would miss them.
+        // A message is *dead* if the system declares that it can no longer have an effect. The
+        // reduction `dead` drops such messages, so a judgement that reads the messages would miss
+        // them.
         reductions.dead &= !read.overlaps(Parts::MESSAGES);
         // `at_once` is the option for `HarmlessPersists`.
         reductions.at_once &= !read.overlaps(Shortcut::HarmlessPersists.revealed_by())
@@ -140,8 +150,8 @@ impl AnyModel {
 
         // These reductions have shaped the first state too, so build the model again.
         let mut model = AnyModel::new(Arc::clone(&self.system), spec, settings, self.start.salt);
-        // Without that reduction, a search checks that dead messages have no effect. Skip this
-        // check if the reduction was only dropped here, and not by the user.
+        // If the user turns `dead` off, the search checks that dead messages really have no effect.
+        // Turning it off here must not add that check.
         model.checks_dead_messages =
             self.checks_dead_messages && settings.reductions.dead == self.settings.reductions.dead;
         model.read = read;
@@ -188,7 +198,8 @@ impl AnyModel {
         // wait for the disk. So the messages in flight must have no limit, which is written as 0.
         let is_unlimited = self.settings.bounds.get(Limit::InFlight) == 0;
 
-        // The system's answer holds for every state, so one node is enough.
+        // Finally, the state machine must do nothing when a persist completes. `ignores_persists`
+        // promises that for every state, so asking about one node is enough.
         let first = (NodeId(1), &**self.start.node(NodeId(1)));
         is_bag && is_unlimited && self.system.ignores_persists(first)
     }

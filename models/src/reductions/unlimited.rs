@@ -2,8 +2,8 @@
 //!
 //! A state usually counts down the crashes and duplicates that are left, in its *budgets*. With
 //! `ANY`, it does not count them, so states that would differ only in that count are the same
-//! state. Such a search proves more, and is often smaller. Crashes need nothing more, but
-//! duplicates allow a further reduction.
+//! state. Such a search proves more, and is often smaller. For crashes, that is the whole change.
+//! Duplicates allow a further reduction. Crashes and duplicates together are called *repeats*.
 //!
 //! # The network as a set
 //!
@@ -44,8 +44,8 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
-/// The number of messages that take about as long to try as one state with counted duplicates takes
-/// to visit.
+/// The number of messages in a set that count as one more state against a search's limit. Trying
+/// this many takes about as long as visiting a state of a search with counted duplicates.
 const MESSAGES_PER_STATE: usize = 8;
 
 /// The limit on the messages in flight. The finite searches of the built-in systems stay far below
@@ -53,27 +53,27 @@ const MESSAGES_PER_STATE: usize = 8;
 /// before any limit on states ends it.
 const IN_FLIGHT_MAX: usize = 250;
 
-/// The limit on the pending disk writes of a node. A crash can keep any number of them, so the cost
-/// of a state grows with their square.
+/// The limit on the pending disk writes of a node. With n of them, a crash has about n outcomes,
+/// each with up to n writes to apply. So the cost of a state grows with the square of n.
 const OUTSTANDING_MAX: u8 = 24;
 
 /// The depth at which a trial gives up. Finite searches are rarely deeper than 50, and stateright's
 /// memory grows with the square of the depth.
 pub(crate) const TRIAL_DEPTH_MAX: usize = 300;
 
-/// The maximum number of repeats (crashes and duplicates) on a trial's path to a violation. With
-/// more, the trial gives up: a counter that grows with each repeat overflows in the end, which says
-/// nothing about a protocol.
+/// The maximum number of repeats on a trial's path to a violation. With more, the trial gives up
+/// and reports no violation. The cause may only be a counter that grows with each repeat until it
+/// overflows, which says nothing about the protocol.
 pub(crate) const TRIAL_REPEATS_MAX: usize = 40;
 
 /// The reason why a search needs finite bounds in place of [`ANY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NeedsFiniteBounds {
-    /// The system has read the messages in flight, or the crashes or duplicates that are left. It
-    /// would see other values than with a finite bound.
+    /// A property or a goal has read the messages in flight, or the crashes or duplicates that are
+    /// left. With `ANY`, a state does not count those, so it would see misleading values.
     JudgementCounts,
-    /// Only a message in flight keeps the cluster from being stuck. A set also keeps delivered
-    /// messages, so it cannot show whether that message is really left.
+    /// The cluster is stuck unless a message is still on its way. A set also keeps the messages
+    /// that were delivered, so it cannot tell.
     OnlyMessagesRemain,
     // The remaining cases suggest infinitely many states.
     MessagesPileUp,
@@ -116,8 +116,11 @@ impl Bounds {
 }
 
 impl AnyModel {
-    /// Returns whether the network can be treated as a set. Messages never leave a set, so the
-    /// search must let an undelivered message represent a lost one (`Shortcut::Losses`).
+    /// Returns whether the network can be treated as a set; the header has the reasons.
+    ///
+    /// For `Limit::InFlight`, 0 means unlimited. Messages never leave a set, so a loss
+    /// cannot be a step. `Shortcut::Losses` says that it need not be: a message that is never
+    /// delivered stands for a lost one.
     pub(crate) fn allows_set(&self) -> bool {
         let bounds = &self.settings.bounds;
         bounds.get(Limit::Duplicates) == ANY
@@ -127,8 +130,9 @@ impl AnyModel {
             && self.uses(Shortcut::Losses)
     }
 
-    /// Ends the search if the system reads `Parts::COUNTS`: the messages in flight, or the crashes
-    /// or duplicates that are left. `read` has the parts that its properties and goals have read.
+    /// Ends the search if the system reads a part of the state that is inexact with `ANY`. These
+    /// are `Parts::COUNTS`: the messages in flight, and the crashes and duplicates that are left.
+    /// `read` has the parts that the properties and goals have read.
     pub(crate) fn require_no_untracked_reads(&self, state: &AnyCluster, read: Parts) {
         // The system also reads the state to say whether the cluster may stay there, and whether
         // the search should stop there.
@@ -160,7 +164,10 @@ impl AnyModel {
         }
     }
 
-    /// Keeps only the first delivery that does nothing but add messages, if there is one.
+    /// Reduces `actions` to the first delivery that does nothing but add messages, if there is one.
+    /// Such a delivery must leave its node unchanged, and `only_adds` checks the rest of the state.
+    ///
+    /// This runs for every state that is expanded, so it also charges for the size of the set.
     pub(crate) fn prefer_additions(
         &self,
         state: &AnyCluster,
@@ -226,15 +233,16 @@ pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
     (0..path.len()).filter(is_repeat).count()
 }
 
-// A step has two effects: the `NetworkDelta` removes messages, and the `CoreDelta` has all else
-// except the node's new state, including the messages that are sent.
+// A step's changes are kept in three parts: the node's new state, a `NetworkDelta` with the
+// messages that leave the network, and a `CoreDelta` with all else, including the sent messages.
 impl CoreDelta {
     /// Returns whether the only effect is that a new message enters the set.
     pub(crate) fn only_adds(&self, state: &AnyCluster, action: &Action) -> bool {
         // `None` means that the step leaves this part unchanged. The ghost is the system's record
         // of past events.
-        let is_unseen = self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
-        is_unseen
+        let changes_nothing_else =
+            self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
+        changes_nothing_else
             && self
                 .sent(action)
                 .any(|it| !state.network.bag().contains(it))
@@ -255,8 +263,8 @@ impl CoreDelta {
 }
 
 impl NetworkDelta {
-    /// Removes the messages that the step sends again, so that the set has one copy of each
-    /// afterwards.
+    /// Keeps the network a set when the step sends a message that is already in flight. The step
+    /// will add its copy, so this removes the old one.
     pub(crate) fn remove_resent(&mut self, before: &Network, action: &Action, effect: &CoreDelta) {
         for sent in effect.sent(action) {
             self.remove_if(before, |known| known == sent);

@@ -8,11 +8,14 @@
 //! here if:
 //!
 //! - the search exceeds its limit on states (`spend_states`);
-//! - any number of crashes or duplicates turns out not to work (`mark_needs_finite_bounds`);
-//! - a reduction turns out to be unsound (`mark_revealing`).
+//! - the search cannot handle `--crashes any` or `--duplicates any`, and needs a number instead
+//!   (`mark_needs_finite_bounds`);
+//! - a *shortcut*, which skips states that differ only in some parts, turns out to be unsound,
+//!   because a property reads those parts (`mark_revealing`).
 //!
 //! After the search, the flag is cleared, and the engine runs the model again to rebuild the path
-//! to a violation. That needs the actions, so each of these causes sets the flag only once.
+//! to a violation. That needs the actions, but may meet the same cause again. So each cause sets
+//! the flag only the first time.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU32, AtomicU64, Ordering};
@@ -72,13 +75,12 @@ named_enum! {
 /// The stop flag and the counters of a search.
 #[derive(Debug, Default)]
 pub(crate) struct SearchStats {
-    slots: ThreadLocal<ThreadCounters>,
+    per_thread: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
     /// The reason why the search needs finite bounds in place of any number of crashes or
     /// duplicates.
     needs_finite_bounds: OnceLock<NeedsFiniteBounds>,
-    /// The parts of a state whose reading ended the search. A *shortcut* skips states that differ
-    /// only in some parts, so it is unsound once a property reads those parts.
+    /// The `Parts` of a state that a property has read although a shortcut affects them.
     revealing: AtomicU16,
     /// The highest numbers of events, such as crashes and writes, that happened together on one
     /// path.
@@ -86,11 +88,13 @@ pub(crate) struct SearchStats {
     /// True if a default check only tries out any number of crashes or duplicates, in place of a
     /// finite bound. That may never end, so the search gives up at [`TRIAL_DEPTH_MAX`].
     pub(crate) is_trial: bool,
-    /// A bit set of the limits that have disabled an action.
+    /// A bit set of the limits that were *hit*: they have disabled an action.
     limits: AtomicU32,
-    /// A bit set of the limits whose events have happened.
+    /// A bit set of the limits whose events have happened at least once, such as `Crashes` after
+    /// the first crash. They need not be used up.
     spent: AtomicU32,
-    /// The states that the search may still judge, if they are limited.
+    /// The number of states that the search may still *judge*, which means to check their
+    /// properties. `None` without a limit, and negative once it is exceeded.
     states_left: Option<AtomicI64>,
     /// The slow steps and large values so far, converted to states. They count towards the limit on
     /// states too. `None` if the search ignores these costs.
@@ -221,7 +225,7 @@ impl SearchStats {
         self.needs_finite_bounds.get().copied()
     }
 
-    /// Records that reading these parts has revealed a shortcut, and ends the search.
+    /// Records that a property has read these parts, which a shortcut affects, and ends the search.
     pub(crate) fn mark_revealing(&self, read: Parts) {
         // Stop only the first time.
         if self.revealing.fetch_or(read.0, Ordering::Relaxed) == 0 {
@@ -263,22 +267,22 @@ impl SearchStats {
 
     /// Like [`LocalCounts::count_state`].
     pub(crate) fn count_state(&self, goals: u16) {
-        let slot = self.slot();
-        slot.judged.fetch_add(1, Ordering::Relaxed);
+        let thread = self.own_counters();
+        thread.judged.fetch_add(1, Ordering::Relaxed);
         for goal in set_bits_descending(goals.into()) {
-            slot.goals[usize::from(goal)].fetch_add(1, Ordering::Relaxed);
+            thread.goals[usize::from(goal)].fetch_add(1, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn count_action(&self, kind: ActionKind) {
-        self.slot().actions[kind as usize].fetch_add(1, Ordering::Relaxed);
+        self.own_counters().actions[kind as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn add(&self, counts: &LocalCounts) {
-        let slot = self.slot();
-        slot.judged.fetch_add(counts.judged, Ordering::Relaxed);
-        let actions = slot.actions.iter().zip(&counts.actions);
-        for (all, more) in actions.chain(slot.goals.iter().zip(&counts.goals)) {
+        let thread = self.own_counters();
+        thread.judged.fetch_add(counts.judged, Ordering::Relaxed);
+        let actions = thread.actions.iter().zip(&counts.actions);
+        for (all, more) in actions.chain(thread.goals.iter().zip(&counts.goals)) {
             all.fetch_add(*more, Ordering::Relaxed);
         }
     }
@@ -301,18 +305,18 @@ impl SearchStats {
     pub(crate) fn save(&self) -> (LocalCounts, [u32; 2]) {
         let counts = LocalCounts {
             judged: self.judged_count(),
-            actions: std::array::from_fn(|kind| self.sum(|slot| &slot.actions[kind])),
-            goals: std::array::from_fn(|goal| self.sum(|slot| &slot.goals[goal])),
+            actions: std::array::from_fn(|kind| self.sum(|thread| &thread.actions[kind])),
+            goals: std::array::from_fn(|goal| self.sum(|thread| &thread.goals[goal])),
         };
         let limits = [&self.limits, &self.spent].map(|flags| flags.load(Ordering::Relaxed));
         (counts, limits)
     }
 
     pub(crate) fn resume(&self, (counts, [limits, spent]): &(LocalCounts, [u32; 2])) {
-        for slot in self.slots.iter() {
-            let counters = slot.actions.iter().chain(&slot.goals);
+        for thread in self.per_thread.iter() {
+            let counters = thread.actions.iter().chain(&thread.goals);
             counters.for_each(|counter| counter.store(0, Ordering::Relaxed));
-            slot.judged.store(0, Ordering::Relaxed);
+            thread.judged.store(0, Ordering::Relaxed);
         }
         self.add(counts);
         self.limits.store(*limits, Ordering::Relaxed);
@@ -320,12 +324,14 @@ impl SearchStats {
     }
 
     pub(crate) fn judged_count(&self) -> u64 {
-        self.sum(|slot| &slot.judged)
+        self.sum(|thread| &thread.judged)
     }
 
     pub(crate) fn action_count(&self) -> u64 {
         let kinds = 0..ActionKind::ALL.len();
-        kinds.map(|kind| self.sum(|slot| &slot.actions[kind])).sum()
+        kinds
+            .map(|kind| self.sum(|thread| &thread.actions[kind]))
+            .sum()
     }
 
     pub(crate) fn coverage(&self) -> Coverage {
@@ -342,12 +348,12 @@ impl SearchStats {
     }
 
     fn sum(&self, counter: impl Fn(&ThreadCounters) -> &AtomicU64) -> u64 {
-        let counters = self.slots.iter().map(counter);
+        let counters = self.per_thread.iter().map(counter);
         counters.map(|it| it.load(Ordering::Relaxed)).sum()
     }
 
-    fn slot(&self) -> &ThreadCounters {
-        self.slots.get_or_default()
+    fn own_counters(&self) -> &ThreadCounters {
+        self.per_thread.get_or_default()
     }
 }
 

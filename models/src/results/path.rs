@@ -1,4 +1,11 @@
-//! Replays, shortens and describes the paths that lead to a violation.
+//! Turns the path on which a search has found a violation into a counterexample that a user can
+//! read. A depth-first search finds long paths, and returns only their actions (a `ReplayPath`).
+//!
+//! 1. `replay` takes these actions from the model's start, which gives the states (a `StatePath`).
+//! 2. `shorten` drops the actions that the violation does not need.
+//! 3. `verify_path` replays a path without the search's caches, to confirm the violation.
+//! 4. `path_steps` describes each step: `describe_action` says what happened, as in "n1 crashes and
+//!    recovers", and `describe_changes` lists the changed nodes and their outputs.
 
 use tribunal_machine::NodeId;
 
@@ -12,44 +19,51 @@ use crate::state::labels::AnyEnvelope;
 use crate::steps::action::{Action, DiskFate, ModelStep, ReplayStep};
 use crate::steps::model::AnyModel;
 
-/// Actions in order, each with a flag that is true if its responses are lost.
+/// Actions in order. The flag of each is true if the responses that it sends to clients are lost.
 pub(crate) type ReplayPath = Vec<(ReplayStep, bool)>;
 
-/// A path with its states: each state with the action taken in it, the last state, and its
-/// violation. The code calls this a *walk*, to tell it from a `ReplayPath`, which has only the
-/// actions.
+/// A path with its states.
 pub(crate) struct StatePath {
+    /// Each state except the last, with the action that was taken in it.
     pub(crate) steps: Vec<(AnyCluster, Action)>,
     pub(crate) end: AnyCluster,
+    /// The violation in `end`, if there is one.
     pub(crate) broken: Option<Violation>,
 }
 
 impl AnyModel {
-    /// Follows `path` until a property is violated. An impossible step ends the walk if `strict`,
-    /// and is skipped otherwise.
-    pub(crate) fn replay(&self, path: &[(ReplayStep, bool)], strict: bool) -> StatePath {
-        let mut walk = StatePath::new(self);
+    /// Follows `path` until a property is violated. An impossible step is skipped, unless
+    /// `ends_at_impossible_step`.
+    pub(crate) fn replay(
+        &self,
+        path: &[(ReplayStep, bool)],
+        ends_at_impossible_step: bool,
+    ) -> StatePath {
+        let mut replayed = StatePath::new(self);
         for step in path {
-            if walk.broken.is_some() {
+            if replayed.broken.is_some() {
                 break;
             }
-            let is_taken = walk.take(self, &|state, action| action.replay_step(state) == *step);
-            if strict && !is_taken {
+            let is_taken = replayed.take(self, &|state, action| action.replay_step(state) == *step);
+            if ends_at_impossible_step && !is_taken {
                 break;
             }
         }
-        walk
+        replayed
     }
 
-    /// Removes steps that are not needed to violate the same property, until the model is stopped.
+    /// Removes steps that are not needed to violate the same property. Another thread can end this
+    /// early with the model's stop flag. The result is then the shortest path so far.
     pub(crate) fn shorten(&self, path: ReplayPath, property: &'static str) -> ReplayPath {
         minimize(path, |rest| {
             if self.is_stopped() {
                 return None;
             }
-            let walk = self.replay(rest, false);
-            let broken = walk.broken.as_ref()?;
-            (broken.property == property).then(|| walk.replay_path())
+            // Without the removed steps, later ones may be impossible. Those are dropped too.
+            let ends_at_impossible_step = false;
+            let replayed = self.replay(rest, ends_at_impossible_step);
+            let broken = replayed.broken.as_ref()?;
+            (broken.property == property).then(|| replayed.replay_path())
         })
     }
 
@@ -58,21 +72,28 @@ impl AnyModel {
     /// violation.
     pub(crate) fn verify_path(&self, path: &ReplayPath) -> Option<(StatePath, Violation)> {
         let uncached = self.uncached();
-        let mut walk = uncached.replay(path, true);
+        let ends_at_impossible_step = true;
+        let mut replayed = uncached.replay(path, ends_at_impossible_step);
         // Check all nodes, and not only those that the last action changed.
-        walk.end.touched = ALL_TOUCHED;
-        let broken = uncached.judge(&walk.end)?;
-        (walk.steps.len() == path.len()).then_some((walk, broken))
+        replayed.end.touched = ALL_TOUCHED;
+        let broken = uncached.judge(&replayed.end)?;
+        (replayed.steps.len() == path.len()).then_some((replayed, broken))
     }
 
-    /// Describes the steps of a walk, numbered from `first`.
-    pub(crate) fn path_steps(&self, walk: &StatePath, first: usize, prefix: bool) -> Vec<PathStep> {
+    /// Describes the steps of a path, numbered from `first`. `prefix` is true if they are the fixed
+    /// steps that come before a search.
+    pub(crate) fn path_steps(
+        &self,
+        replayed: &StatePath,
+        first: usize,
+        prefix: bool,
+    ) -> Vec<PathStep> {
         let describe = |(index, (before, action)): (usize, &(AnyCluster, Action))| PathStep {
             number: first + index,
             prefix,
-            ..self.path_step(before, action, walk.state_after(index))
+            ..self.path_step(before, action, replayed.state_after(index))
         };
-        walk.steps.iter().enumerate().map(describe).collect()
+        replayed.steps.iter().enumerate().map(describe).collect()
     }
 
     pub(crate) fn path_step(
@@ -95,6 +116,7 @@ impl AnyModel {
 
     pub(crate) fn describe_action(&self, state: &AnyCluster, action: &Action) -> String {
         let system = &self.system;
+        // A slot is the position of a message in the network.
         let message = |slot| self.describe_envelope(state.network.at(slot));
         let text_if = |is_so: bool, text: &'static str| if is_so { text } else { "" };
         use ModelStep::*;
@@ -192,7 +214,7 @@ impl AnyModel {
             }
         }
         let outputs = action.outputs().iter();
-        lines.extend(outputs.filter_map(|left| self.describe_output(before, action, left)));
+        lines.extend(outputs.filter_map(|output| self.describe_output(before, action, output)));
         if let Some(broken) = after.broken() {
             lines.push(format!("{}: {}", broken.property, broken.why));
         }
@@ -252,24 +274,32 @@ impl AnyModel {
         let may_retry = self.plan[index].may_retry;
         match action.step {
             ModelStep::Request { operation, .. } if usize::from(operation) == index => true,
-            // The restarted node has forgotten its requests. Its response counts only if the client
-            // may have retried.
+            // The node has restarted in this step, so it owes no response any more. But for an
+            // operation that may be retried, the model lets every response reach the client.
             ModelStep::Crash { .. } => may_retry,
             _ => before.ops()[index].is_heard_from(node, may_retry),
         }
     }
 }
 
-/// The changed fields of a struct in its `Debug` format, and any text after it.
+/// Shortens the description of a node to what a step has changed. Each description is a struct in
+/// its `Debug` format, perhaps followed by a note about pending writes. Returns `None` if a
+/// description has another form.
+///
+/// ```text
+/// was      N { a: 1, b: 2 }
+/// now      N { a: 1, b: 3 }; 1 disk write pending
+/// result   b: 3; 1 disk write pending
+/// ```
 fn changed_fields(was: &str, now: &str) -> Option<String> {
-    let (_, behind) = now.rsplit_once('}')?;
+    let (_, note) = now.rsplit_once('}')?;
     let (was, now) = (debug_fields(was)?, debug_fields(now)?);
     let changed = now.into_iter().filter(|field| !was.contains(field));
-    let text = changed.map(|(name, value)| format!("{name}: {value}"));
-    // The description has changed, but no field has, and no note follows. So the note about pending
-    // writes, the only other part, has gone.
-    let text = text.collect::<Vec<_>>().join(", ") + behind;
+    let changed = changed.map(|(name, value)| format!("{name}: {value}"));
+    let text = changed.collect::<Vec<_>>().join(", ") + note;
     let text = text.trim_start_matches("; ");
+    // The descriptions differ. So if no field has changed and there is no note, the difference is
+    // that the note has gone.
     Some(match text.is_empty() {
         true => "all its disk writes are complete".to_owned(),
         false => text.to_owned(),
@@ -277,8 +307,8 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
 }
 
 /// Removes needless parts of a list, large parts first (after Zeller's delta debugging). `attempt`
-/// tries a candidate and returns the part that it used, or `None` if the candidate no longer has
-/// the desired effect.
+/// tries a candidate, and returns `None` if that lacks the desired effect. Otherwise it returns the
+/// items that it really used, which may be fewer still.
 pub(crate) fn minimize<T: Clone>(
     list: Vec<T>,
     mut attempt: impl FnMut(&[T]) -> Option<Vec<T>>,
@@ -308,6 +338,7 @@ pub(crate) fn minimize<T: Clone>(
 pub(crate) type ActionFilter<'a> = &'a dyn Fn(&AnyCluster, &Action) -> bool;
 
 impl StatePath {
+    /// Returns the empty path at the model's start.
     pub(crate) fn new(model: &AnyModel) -> Self {
         StatePath {
             steps: Vec::new(),

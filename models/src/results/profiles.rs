@@ -6,7 +6,7 @@
 //! | method | adds | to |
 //! |---|---|---|
 //! | `of_all` | the predefined searches, each with a row of its own | a new report |
-//! | `add_tested` | a generated search, but only what it has tested | the report of the predefined searches |
+//! | `add_tested` | a generated search's events and properties, but not its states or goals | the report of the predefined searches |
 //! | `add_search` | a generated search, with its states and goals | the report of a check that has no predefined searches |
 
 use std::time::Duration;
@@ -64,9 +64,9 @@ impl Report {
         }
         if other.is_cut_short {
             // Without a violation, only an undecided property has a `why`.
-            let counts =
+            let is_kept =
                 |it: &PropertyReport| it.result == PropertyResult::Reached || it.why.is_some();
-            other.properties.retain(counts);
+            other.properties.retain(is_kept);
             return merge_properties(&mut self.properties, other.properties);
         }
 
@@ -124,6 +124,7 @@ impl Report {
                     profile.missed_goal = Some(goal);
                     profile.why = Some(format!("{NEVER_REACHED}{goal}"));
                 }
+                // The search had no failure, or only missed goals that another one reached.
                 (_, None) => profile.verdict = Verdict::Valid,
             }
         }
@@ -146,11 +147,12 @@ impl Report {
         }
 
         for property in &other.properties {
-            let counts = !other.is_cut_short || property.why.is_some();
+            // Without a violation, only an undecided property has a `why`.
+            let is_kept = !other.is_cut_short || property.why.is_some();
             let is_same = |known: &&mut PropertyReport| {
                 (known.name, known.kind) == (property.name, PropertyKind::Always)
             };
-            if counts && let Some(known) = self.properties.iter_mut().find(is_same) {
+            if is_kept && let Some(known) = self.properties.iter_mut().find(is_same) {
                 merge_property(known, property.clone());
             }
         }
@@ -182,7 +184,8 @@ impl Report {
     }
 
     /// Reports that one search could not start, because the system does not take the steps of its
-    /// prefix. Only used if nothing else is wrong.
+    /// prefix. That makes the verdict invalid. The caller uses this only if it is not invalid
+    /// already.
     pub fn miss(&mut self, prefix: &'static str, why: String) {
         let about = "a search begins behind these steps";
         // Report the prefix as a goal that was missed.
@@ -283,6 +286,7 @@ fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
 
 /// Returns the overall verdict. A refuted property outweighs an unfinished search.
 fn verdict(properties: &[PropertyReport], profiles: &[ProfileReport]) -> Verdict {
+    // The reason begins with the name of the unfinished search, if it has one.
     let unknown = profiles.iter().find_map(|profile| match &profile.verdict {
         Verdict::Unknown(why) if profile.name.is_empty() => Some(why.clone()),
         Verdict::Unknown(why) => Some(format!("{}: {why}", profile.name)),

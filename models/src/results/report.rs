@@ -1,4 +1,12 @@
-//! The result of a check.
+//! The result of `tribunal check`, as data for its printed report and for users of the library.
+//!
+//! Each search yields a `Report`, with a `PropertyReport` for each property and goal. A check with
+//! several searches merges their reports into one. That has the sums of their counts, the bounds
+//! and the prefix of the last search, and a `ProfileReport` as the summary of each search.
+//!
+//! Two things can restrict a search. Its *bounds* give a number for each `Limit`, such as two
+//! crashes, and a search that reaches them is still complete. A limit on its *resources* (time,
+//! memory or states) cuts it short, and leaves results unknown.
 
 use std::time::Duration;
 
@@ -9,7 +17,7 @@ use crate::engine::Engine;
 use crate::results::coverage::ActionKind;
 use crate::results::script::Script;
 
-/// The result of a check within its bounds.
+/// The result of one search, or the merged result of all searches of a check.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The system.
@@ -25,9 +33,9 @@ pub struct Report {
     pub settings: &'static [Setting],
     /// The prefix that the search started from, if any.
     pub from: Option<&'static str>,
-    /// The engine.
+    /// The engine that performed the search.
     pub engine: Engine,
-    /// The salt of the fingerprints.
+    /// The salt of the fingerprints, the hashes by which a search recognises visited states.
     pub salt: u64,
     /// The conclusion.
     pub verdict: Verdict,
@@ -35,20 +43,22 @@ pub struct Report {
     pub states_generated: u64,
     /// Unique states.
     pub states_unique: u64,
-    /// Unique states on recovery paths: the paths without faults by which liveness properties test
-    /// that the cluster can still reach a good state.
+    /// Unique states that the *recovery properties* have visited. These test liveness: from a state
+    /// of the search, they look for a way without faults to a good state.
     pub states_on_ways: u64,
     /// The number of states on the longest explored path.
     pub depth: u64,
     /// The duration.
     pub time: Duration,
-    /// True if a limit ended the search before it visited every state.
+    /// True if the search was stopped before it visited every state: by a limit on resources or on
+    /// the depth, or by the user.
     pub is_cut_short: bool,
     /// The highest observed memory use of the process, if it can be measured.
     pub memory_peak: Option<u64>,
-    /// Limits that disabled an action.
+    /// The bounds that disabled an action in some state.
     pub limits_hit: Vec<Limit>,
-    /// The kinds of events that the system can have, but that never happened.
+    /// The kinds of events that the system can have, but that never happened. Each is named by the
+    /// bound that counts it, such as `Limit::Crashes`.
     pub never: Vec<Limit>,
     /// The number of actions of each kind.
     pub actions: Vec<(ActionKind, u64)>,
@@ -60,7 +70,7 @@ pub struct Report {
     pub profiles: Vec<ProfileReport>,
 }
 
-/// The result of one of several searches.
+/// The summary of one of several searches. *Profile* is the word of `--profile` for a search.
 #[derive(Clone, Debug)]
 pub struct ProfileReport {
     /// The name.
@@ -71,7 +81,8 @@ pub struct ProfileReport {
     pub from: Option<&'static str>,
     /// The conclusion.
     pub verdict: Verdict,
-    /// The violated property, the missed goal or the limit, unless the search is valid.
+    /// The violated property, the missed goal or the resource that ran out, unless the search is
+    /// valid.
     pub why: Option<String>,
     /// The goal that the search did not reach, if that is why it is invalid.
     pub missed_goal: Option<&'static str>,
@@ -90,7 +101,7 @@ pub enum Verdict {
     Valid,
     /// A property is violated, or a goal is unreachable.
     Invalid,
-    /// A limit ended the search first; describes the limit.
+    /// The search could not decide, as when a limit on resources ended it. The text says why.
     Unknown(String),
 }
 
@@ -105,15 +116,16 @@ pub struct PropertyReport {
     pub kind: PropertyKind,
     /// The result.
     pub result: PropertyResult,
-    /// True if every search with sufficient bounds must reach the goal, rather than any one search.
+    /// True for a goal that states the bounds that it needs. Every search with such bounds must
+    /// then reach it. For any other goal, one search of the check is enough.
     pub everywhere: bool,
     /// For a goal, the number of unique states that reach it. For a recovery property, the number
-    /// of states that were judged.
+    /// of states from which a recovery was demanded.
     pub count: Option<u64>,
     /// For a goal that only asks that some kind of action happens, that kind.
     pub action: Option<ActionKind>,
-    /// The reason for a violation. For an undecided recovery property, the nodes of a state from
-    /// which the search for a recovery ran into a limit.
+    /// The reason for a violation. A recovery property may also be unknown, because its search for
+    /// a recovery from some state was cut short. This then describes the nodes in that state.
     pub why: Option<String>,
     /// A common cause of the violation, if the path shows it.
     pub hint: Option<String>,
@@ -191,14 +203,14 @@ impl PropertyResult {
 }
 
 impl PropertyReport {
-    /// Reports a property without a violation. It holds if the search is `exhausted`, and is
-    /// unknown otherwise.
-    pub(crate) fn always(name: &'static str, about: &'static str, exhausted: bool) -> Self {
+    /// Reports a property without a violation. The property holds if the search has visited every
+    /// state (`is_complete`), and is unknown otherwise.
+    pub(crate) fn always(name: &'static str, about: &'static str, is_complete: bool) -> Self {
         PropertyReport {
             name,
             about,
             kind: PropertyKind::Always,
-            result: match exhausted {
+            result: match is_complete {
                 true => PropertyResult::Holds,
                 false => PropertyResult::Unknown,
             },
@@ -213,25 +225,27 @@ impl PropertyReport {
         }
     }
 
-    /// A goal that was reached `count` times.
+    /// Reports a goal that `count` states have reached. Only a complete search can show that a goal
+    /// is unreachable.
     pub(crate) fn goal(
         name: &'static str,
         about: &'static str,
         count: u64,
-        exhausted: bool,
+        is_complete: bool,
     ) -> Self {
         PropertyReport {
             kind: PropertyKind::Sometimes,
             result: match count {
                 1.. => PropertyResult::Reached,
-                0 if exhausted => PropertyResult::NotReached,
+                0 if is_complete => PropertyResult::NotReached,
                 0 => PropertyResult::Unknown,
             },
             count: Some(count),
-            ..Self::always(name, about, exhausted)
+            ..Self::always(name, about, is_complete)
         }
     }
 
+    /// Returns whether this result makes the verdict invalid.
     pub(crate) fn is_refuted(&self) -> bool {
         matches!(
             self.result,

@@ -3,7 +3,8 @@
 //! not empty.
 //!
 //! A simulation changes one state in place, while a search builds a new state for each step.
-//! Several tests compare the two.
+//! Several tests compare the two. For that, a simulation records the steps that it has `taken`, and
+//! a test repeats them from the first state of the cluster (`world`).
 
 use std::rc::Rc;
 
@@ -87,7 +88,8 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
     let features = &setup.space.features;
     let count = features.len() * (features.len() - 1) / 2;
     let mut pairs: Vec<Vec<SwarmFeature>> = Vec::new();
-    // Begin just after a multiple of 100. Those seeds may be long, which overrides some features.
+    // Every hundredth seed may run an extra long simulation, whose conditions override some
+    // features. So begin just after such a seed.
     for seed in (1_001..).take(count) {
         let drawn = SwarmConfig::draw(&setup, seed);
         let has = |feature: &SwarmFeature| match *feature {
@@ -113,9 +115,9 @@ pub fn leads_to_the_same_end<S: ModelSystem>() {
     }
 }
 
-/// Asserts that steps in place lead through the same states as the steps of a search, and that each
-/// state gets the same verdict from all properties. Returns the property that the last state
-/// violates, if any.
+/// Repeats the steps of one seed twice: as a simulation takes them, and as a search does. Asserts
+/// that both reach the same states, and find the same violation. Returns the property that the last
+/// state violates, if any.
 pub fn compare_with_search<S: ModelSystem>(
     seed: u64,
     bug: Option<&'static str>,
@@ -146,7 +148,7 @@ pub fn compare_with_search<S: ModelSystem>(
 /// Returns the numbers of actions after which the history was and was not linearizable.
 pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
     let spec = SystemSpec::of::<S>();
-    let mut verdicts = [0; 2];
+    let (mut linearizable, mut not_linearizable) = (0, 0);
     for seed in 1..=60 {
         let (_, world, path) = run_seed(&spec, seed, bug);
         let states = path.steps.iter().map(|(state, _)| state);
@@ -157,8 +159,12 @@ pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
             let whole = system.is_consistent(history, HistoryMode::Strict, only_property);
             let incremental = history.typed::<S>().is_linearizable();
             assert_eq!(incremental, whole, "seed {seed}: {history:?}");
-            verdicts[usize::from(!whole)] += 1;
+            if whole {
+                linearizable += 1;
+            } else {
+                not_linearizable += 1;
+            }
         }
     }
-    verdicts
+    [linearizable, not_linearizable]
 }

@@ -7,6 +7,13 @@
 //!
 //! An operation can be requested again in two ways. A *retry* may overlap an earlier attempt, and
 //! only some simulations allow it. A *renewal* comes after all earlier attempts were refused.
+//!
+//! The last few writes of the plan are *reserved*. The phase with faults leaves them out, so that
+//! the later phases have fresh writes with which to test progress.
+//!
+//! `send_request` is the event of the clients, and `administer` that of the operators. Each
+//! schedules itself again. `send_request` chooses its operation with `draw_operation` under faults,
+//! and with `next_operation` while it waits for a success.
 
 use std::collections::BTreeSet;
 
@@ -24,10 +31,20 @@ use super::repeats::Repeats;
 use super::step_judge::Dependencies;
 use super::swarm::{Micros, RESERVED};
 
+/// The time that a client waits for a response, in election timeouts.
+const CLIENT_TIMEOUT: u64 = 8;
+
+/// The number of election timeouts for which clients insist on the first possible operation. After
+/// that, they try all in turn. The time counts from the start of the phase.
+const INSISTING_TIMEOUTS: u64 = 32;
+
+/// The chance, in a thousand, that a random client takes the next operation of the plan. That order
+/// is preferred so that a cas meets the value that it expects.
+const IN_ORDER_PERMILLE: u64 = 700;
+
 /// The requests that clients send in a phase.
 pub(super) enum ClientLoad {
-    /// All operations in any order, except the last few writes, which are reserved for testing
-    /// progress after the faults.
+    /// All operations that are not reserved, in random order.
     Random,
     /// Operations until one that was requested in this phase succeeds. Reserved operations come
     /// first. `asked` has the operations requested so far, and `at` is the time of the latest
@@ -68,14 +85,14 @@ pub(super) enum SettlingAim {
 pub(super) struct Requestable {
     first_time: Vec<usize>,
     retries: Vec<usize>,
-    /// The number of open operations.
+    /// The number of operations that clients wait for. At `open_max`, they begin no new one.
     open: usize,
 }
 
 impl SimPhase {
     /// Stops the clients, and begins to wait until the cluster has reached an aim.
     pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
-        // First finish any step that waits for a free choice, such as a vote.
+        // A handler may be waiting for the outcome of a nondeterministic choice. Finish that first.
         self.make_choices();
         self.load = ClientLoad::Settling(Settling {
             aim,
@@ -147,6 +164,8 @@ impl SimPhase {
         let Some(limit) = self.rng.pick(&limits).copied() else {
             return;
         };
+
+        // `place` is the index of a request in `administration`.
         let all = self.world.model.administration.iter().enumerate();
         let places = all.filter(|(_, each)| each.limit == limit);
         let places: SmallVec<[u8; 32]> = places.map(|(place, _)| place as u8).collect();
@@ -169,7 +188,7 @@ impl SimPhase {
         }
     }
 
-    /// Chooses a random operation that is not reserved for later. The flag is true for a retry.
+    /// Chooses a random operation that is not reserved. Returns `(index, is_retry)`.
     fn draw_operation(&mut self) -> Option<(usize, bool)> {
         if self.requestable.is_none() {
             self.requestable = Some(self.find_requestable());
@@ -182,15 +201,14 @@ impl SimPhase {
         if requestable.open >= self.conditions.open_max {
             return None;
         }
-        // Keep to the order of the plan seven times out of ten, so that a cas meets the value that
-        // it expects.
-        let index = match self.rng.chance(700) {
+        let index = match self.rng.chance(IN_ORDER_PERMILLE) {
             true => requestable.first_time.first(),
             false => self.rng.pick(&requestable.first_time),
         };
         Some((*index?, false))
     }
 
+    /// Computes the value that `self.requestable` caches.
     fn find_requestable(&self) -> Requestable {
         let (model, state) = (&self.world.model, &self.world.state);
         let reserved = self.reserved_ops();
@@ -201,8 +219,9 @@ impl SimPhase {
             if reserved.contains(&index) {
                 continue;
             }
-            // `owing` has the nodes that still owe a response. In a simulation with hundreds of
-            // operations, clients do not wait for an operation that no node will answer.
+            // `owing` has a bit for each node that still owes a response. An operation can stay
+            // open without any, as after a crash. In a long simulation, such operations would pile
+            // up to `open_max` and stop the clients, so they do not count there.
             let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
             found.open +=
                 usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
@@ -232,14 +251,16 @@ impl SimPhase {
         self.next_operation(&BTreeSet::new(), self.now).is_some()
     }
 
-    /// Returns the first operation that a client may request, reserved ones first, and whether that
-    /// is a retry. `None` while one of those that were `asked` has no response, and the latest has
-    /// not timed out.
-    fn next_operation(&self, asked: &BTreeSet<usize>, at: Micros) -> Option<(usize, bool)> {
+    /// Returns the first operation that a client may request, reserved ones first, as
+    /// `(index, is_retry)`.
+    ///
+    /// Returns `None` while clients wait: one of the operations that were `asked` has no response,
+    /// and the latest request, from `asked_at`, has not timed out.
+    fn next_operation(&self, asked: &BTreeSet<usize>, asked_at: Micros) -> Option<(usize, bool)> {
         let (model, state) = (&self.world.model, &self.world.state);
         let operations = state.ops();
         let stage = |index: &usize| &operations[*index].stage;
-        let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election_timeout;
+        let is_in_time = self.now - asked_at < CLIENT_TIMEOUT * self.conditions.election_timeout;
         let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
         if is_in_time && asked.iter().any(waits) {
             return None;
@@ -281,10 +302,3 @@ impl SimPhase {
         (!self.faults.is_out(node)).then_some(node)
     }
 }
-
-/// The time that a client waits for a response, in election timeouts.
-const CLIENT_TIMEOUT: u64 = 8;
-
-/// The number of election timeouts after which clients try their operations in turn. They count
-/// from the start of the phase, which would have ended at a success.
-const INSISTING_TIMEOUTS: u64 = 32;

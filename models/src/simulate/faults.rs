@@ -1,7 +1,9 @@
 //! Injects faults into a simulation, and applies their effects to events until they are healed.
 //!
 //! A network is either a *bag* of unordered messages, or has *sessions*: connections like those of
-//! TCP, with an ordered *lane* in each direction. All chances are in thousandths.
+//! TCP, with an ordered *lane* in each direction. The event `Arrive` delivers a message of a bag,
+//! and `Lane` the next message of a lane. `Link` tells a node that a session is up or down. All
+//! chances are in thousandths.
 //!
 //! The model has a single step for a crash with its restart, and knows no time in between. So a
 //! killed node is first only marked as `Down`, and keeps its state. The step is taken when the node
@@ -35,15 +37,23 @@ use super::event_queue::SimEvent;
 use super::phase::SimPhase;
 use super::swarm::Fault;
 
+/// The chance that a crashed node restarts at once, before any peer notices.
+const INSTANT_RESTART_CHANCE: u64 = 300;
+/// The chance that only the process of a crashed node dies, so that its peers see their sessions
+/// break. Otherwise the whole host is dead, and they notice nothing.
+const PROCESS_ONLY_CHANCE: u64 = 700;
+
 /// The faults that are in force: the outage of each node, and the cut links.
 pub(super) struct ActiveFaults {
     outages: Vec<Option<NodeOutage>>,
+    /// The cut links, each from a sender to a receiver.
     cut: BTreeSet<(NodeId, NodeId)>,
     /// The events that the cut links hold back, or `None` if the links drop them.
     held: Option<Vec<SimEvent>>,
-    /// True if the current partition has blocked an event, which is counted once.
-    had_effect: bool,
-    /// True if no session comes up on the cut links.
+    /// True once the current partition has been counted as effective, at the first event that it
+    /// blocks. `isolate` and `sever` set it in advance, so that their cuts are never counted.
+    is_effect_counted: bool,
+    /// True after `sever`: the cut links also keep new sessions from coming up.
     is_severed: bool,
 }
 
@@ -62,7 +72,7 @@ impl ActiveFaults {
             outages: (0..nodes).map(|_| None).collect(),
             cut: BTreeSet::new(),
             held: None,
-            had_effect: false,
+            is_effect_counted: false,
             is_severed: false,
         }
     }
@@ -95,17 +105,14 @@ impl ActiveFaults {
         {
             self.cut.extend([(node, other), (other, node)]);
         }
-        // Only the first effect of a partition is counted. Mark that as done, so that nothing is
-        // counted.
-        self.had_effect = true;
+        self.is_effect_counted = true;
     }
 
     /// Cuts a link in both directions, for good.
     pub(super) fn sever(&mut self, one: NodeId, other: NodeId) {
         self.cut.extend([(one, other), (other, one)]);
         self.is_severed = true;
-        // As in `isolate`, keep this from being counted.
-        self.had_effect = true;
+        self.is_effect_counted = true;
     }
 
     /// Takes a node out of the cluster for good.
@@ -150,6 +157,7 @@ impl SimPhase {
         Some(event)
     }
 
+    /// Discards an event for a node that is down or gone, and the record that it was scheduled.
     fn drop_event(&mut self, event: SimEvent) {
         match event {
             SimEvent::Arrive(envelope) => _ = self.take_replay_step(ReplayStep::Lose(envelope)),
@@ -161,7 +169,7 @@ impl SimPhase {
 
     /// Holds back or drops an event on a cut link.
     fn block_event(&mut self, event: SimEvent) {
-        if !std::mem::replace(&mut self.faults.had_effect, true) {
+        if !std::mem::replace(&mut self.faults.is_effect_counted, true) {
             self.counts.count_effect(Fault::Partition);
         }
         match (&mut self.faults.held, event) {
@@ -256,20 +264,18 @@ impl SimPhase {
                 damaged: fault == Fault::Damage,
             },
         });
+        let is_crash = fault != Fault::Pause;
         // With a bound on delays, restart at once. A node that stayed down would lose messages,
         // while properties still treat it as running.
-        if fault != Fault::Pause && self.world.has_bounded_delays() {
+        if is_crash && self.world.has_bounded_delays() {
             return self.resume_node(node);
         }
 
-        // Some processes return before any peer notices.
-        let at_once = fault != Fault::Pause && self.rng.chance(300);
+        let at_once = is_crash && self.rng.chance(INSTANT_RESTART_CHANCE);
         let longest = self.conditions.fault_lasts;
         let until = self.now + self.rng.between(0, if at_once { 0 } else { longest });
         self.events.push(until, SimEvent::Resume(node));
-        // Usually only the process dies, and its peers see their sessions break. Otherwise the
-        // whole host is dead, and they notice nothing.
-        if fault != Fault::Pause && !self.world.is_bag() && self.rng.chance(700) {
+        if is_crash && !self.world.is_bag() && self.rng.chance(PROCESS_ONLY_CHANCE) {
             let nodes = self.world.state.nodes();
             for peer in nodes.filter(|peer| *peer != node) {
                 self.break_session(node, peer);
@@ -286,6 +292,9 @@ impl SimPhase {
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.rng.between(0, outstanding) as u8;
                 self.writing.remove(&node);
+                // `take_step` returns whether the step had an effect. If the damage had none, the
+                // node restarts as after a kill. That is not counted, because the fault was no
+                // kill.
                 if damaged && self.take_step(ModelStep::crash(node, kept, damaged)) {
                     self.counts.count_effect(Fault::Damage);
                 } else if self.restart(node, kept) && !damaged {
@@ -360,7 +369,7 @@ impl SimPhase {
                 self.faults.cut.extend(inward.then_some((*b, *a)));
             }
         }
-        self.faults.had_effect = false;
+        self.faults.is_effect_counted = false;
         // Half of the partitions delay messages instead of dropping them, and all do if none may be
         // lost.
         let holds = self.rng.chance(500)

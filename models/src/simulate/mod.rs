@@ -1,9 +1,15 @@
 //! Simulation: a cluster in virtual time, driven by a seed.
 //!
 //! Actions come from the same state space that a search explores, but a seed chooses one after the
-//! other at random instead of trying all. So the simulation of a seed, called a *run* in this
-//! module, can be much longer than the paths of a search, with more nodes, clients and faults.
-//! `step_judge.rs` says when each property is judged.
+//! other at random instead of trying all. So one simulated execution can be much longer than
+//! the paths of a search, with more nodes, clients and faults. The module calls such an execution a
+//! *seed*, after its number, or a *run*.
+//!
+//! This file has the options, and the course of `tribunal simulate`:
+//!
+//! 1. `simulate_any` runs seeds until one violates a property.
+//! 2. `shorten_seed` shortens that seed's path, to get a readable counterexample.
+//! 3. If the path is still long, `shortest_finding` looks for a later seed with a shorter one.
 //!
 //! A search and a simulation run the same steps and properties. A search keeps every state, so it
 //! copies what a step changes. A simulation changes one state in place (`world.rs`). In tests,
@@ -149,7 +155,7 @@ impl Seeds {
 /// The progress of a simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Completed seeds, without gaps.
+    /// The number of completed seeds, counted from the first up to one that is unfinished.
     pub seeds: u64,
     /// The number of actions in those seeds.
     pub steps: u64,
@@ -163,6 +169,7 @@ pub struct Progress {
 
 pub(crate) type OnSimProgress<'a> = crate::checking::search::OnProgress<'a, Progress>;
 
+/// The progress that is reported while a path is being shortened.
 const SHORTENING: Progress = Progress {
     seeds: 0,
     steps: 0,
@@ -232,13 +239,15 @@ pub fn trace<S: ModelSystem>(bug: Option<&str>, seed: u64) -> CheckResult<Vec<St
 /// The longest path that is easy to read. For a longer path, another seed often has a shorter one.
 const READABLE_STEPS: usize = 60;
 
-/// The maximum number of failing seeds whose paths are compared. `TRIED_MAX` limits the seeds that
-/// are run to find them. A time limit would not give the same path on every host.
+/// The maximum number of failing seeds whose paths are compared.
 const COMPARED_MAX: usize = 5;
+
+/// The maximum number of further seeds that are run in search of a shorter path. This is a count
+/// and not a time, so that every host reports the same path.
 const TRIED_MAX: u64 = 100;
 
-/// Returns the shortened path of the first failing seed. If that is long, the next failing seeds
-/// are tried too.
+/// Returns the shortened path of `first`, the first failing seed. If that is long, a later seed may
+/// replace it, if it violates the same property with a shorter path.
 fn shortest_finding(
     setup: &SimSetup<'_>,
     first: u64,
@@ -249,8 +258,8 @@ fn shortest_finding(
     let budget = &mut ShorteningBudget::new(extra.shortening);
     let mut best = shorten_seed(setup, first, budget, extra.on_violation, progress)?;
     // Try at most four times as many further seeds as the first failure took.
-    let ran = first - options.seeds.first + 1;
-    let last = first.saturating_add(TRIED_MAX.min(4 * ran));
+    let seeds_until_failure = first - options.seeds.first + 1;
+    let last = first.saturating_add(TRIED_MAX.min(4 * seeds_until_failure));
     let last = options.seeds.last.min(last);
     let mut seed = first;
     for _ in 1..COMPARED_MAX {
@@ -262,15 +271,16 @@ fn shortest_finding(
             first: seed + 1,
             last,
         };
-        let mut shortening = |_| progress(SHORTENING);
+        // To the user, these seeds are part of the shortening, so hide their counts.
+        let mut report_shortening = |_| progress(SHORTENING);
         let threads = options.threads.max(1);
-        let ran = seeds::run_all(setup, others, threads, None, &mut shortening);
-        let Some(next) = ran.map_err(CheckError::Search)?.failing else {
+        let totals = seeds::run_all(setup, others, threads, None, &mut report_shortening);
+        let Some(next) = totals.map_err(CheckError::Search)?.failing else {
             break;
         };
         let other = shorten_seed(setup, next, budget, None, progress)?;
-        let is_same = other.broken.property == best.broken.property;
-        if is_same && other.path.len() < best.path.len() {
+        let is_same_property = other.broken.property == best.broken.property;
+        if is_same_property && other.path.len() < best.path.len() {
             best = other;
             // The report names the first failing seed too, although it shows this seed's path.
             best.failing.first = first;
@@ -288,8 +298,11 @@ fn shorten_seed(
     on_violation: Option<OnViolation<'_>>,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<SeedFinding> {
-    let lost = || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
-    let outcome = seed::run(setup, seed, Keeping::Choices, &|| false).ok_or_else(lost)?;
+    let not_repeatable =
+        || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
+    let never_stop = || false;
+    let outcome =
+        seed::run(setup, seed, Keeping::Choices, &never_stop).ok_or_else(not_repeatable)?;
     if let (Some(tell), Some(violation)) = (on_violation, &outcome.broken) {
         tell(seed, violation);
     }
@@ -302,7 +315,7 @@ fn shorten_seed(
         failing.note_fewer_nodes(smaller.conditions.bounds.nodes);
     }
     let outcome = smaller.unwrap_or(outcome);
-    shorten::shorten_outcome(outcome, failing, setup, budget, &stopped).ok_or_else(lost)
+    shorten::shorten_outcome(outcome, failing, setup, budget, &stopped).ok_or_else(not_repeatable)
 }
 
 #[doc(hidden)] // former names

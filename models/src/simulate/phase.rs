@@ -14,6 +14,15 @@
 //! | a disk write completes | after a random delay of the disk, several together |
 //! | a client or an operator sends a request, a fault begins | at random intervals |
 //! | a clock ticks | at roughly equal intervals, within the drift |
+//!
+//! `run_until` is the loop. Each event goes through these functions:
+//!
+//! 1. `apply_faults` delays or drops it, if its node is down or paused, or its link is cut.
+//! 2. `handle_event` turns it into a step of the model, and `take_replay_step` takes that step.
+//! 3. `follow_up` schedules the consequences: the step's timers, disk writes and messages.
+//!
+//! This file handles the messages, timers and disks. `SimPhase` has further methods in `faults.rs`
+//! for faults, and in `clients.rs` for requests and for the end of a phase (`is_done`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,6 +50,9 @@ use super::world::{SharedEnvelope, SimCluster, TakenStep};
 /// of the longest simulations, which have about 250.
 const IN_FLIGHT_MAX: usize = 25_000;
 
+/// The number of steps between two tests of whether the phase must end early.
+const STEPS_BETWEEN_POLLS: u64 = 64;
+
 /// A running phase: the cluster, the virtual time, the scheduled events and the active faults.
 pub(super) struct SimPhase {
     pub(super) world: SimCluster,
@@ -57,19 +69,21 @@ pub(super) struct SimPhase {
     pub(super) requestable: Option<Requestable>,
     /// The id of each timer's latest setting. An expiry with another id is stale.
     timer_ids: Map<(NodeId, TimerName), u64>,
+    /// The number of times that any timer was set, which is also the latest id.
     timers_set: u64,
     /// The nodes for which the end of a disk write is scheduled.
     pub(super) writing: Set<NodeId>,
-    /// Pending session reports: the node, its peer, and whether the session is up.
+    /// The scheduled events that tell a node of a change in a session: the node, its peer, and
+    /// whether the session is up.
     pub(super) link_events: BTreeSet<(NodeId, NodeId, bool)>,
     pub(super) counts: Counts,
-    /// A digest of every action's time, kind and node.
+    /// A digest of every action's time, kind and node, which shows that a seed repeats exactly.
     pub(super) digest: u64,
     pub(super) record: RunRecord,
 }
 
-/// The record that a simulation keeps of its steps. Most keep nothing: one that fails is simply
-/// repeated.
+/// The record that a simulation keeps of its steps. Usually all fields are `None`, and nothing is
+/// recorded. A simulation that fails is simply repeated, with a record.
 #[derive(Clone, Default)]
 pub(super) struct RunRecord {
     /// The steps, for a counterexample.
@@ -119,8 +133,9 @@ impl SimPhase {
         }
     }
 
-    /// Returns a copy of the cluster and its crashed nodes, for the caller to heal. This phase goes
-    /// on undisturbed.
+    /// Returns a copy of this phase, on which the caller can test a recovery while this one goes
+    /// on. In the copy, crashed nodes are still down. It has no other faults, and no scheduled
+    /// events.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
         let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Random);
@@ -187,6 +202,7 @@ impl SimPhase {
     }
 
     /// Runs for at most this many steps and this much time, both since the start of the phase.
+    /// Returns false if `stopped`, which says that this simulation is no longer needed.
     pub(super) fn run_until(
         &mut self,
         steps: u64,
@@ -196,7 +212,7 @@ impl SimPhase {
         let began = self.now;
         self.make_choices();
         while self.world.broken.is_none() && self.counts.steps < steps && !self.is_done() {
-            if self.counts.steps.is_multiple_of(64) {
+            if self.counts.steps.is_multiple_of(STEPS_BETWEEN_POLLS) {
                 if stopped() {
                     return false;
                 }
@@ -211,7 +227,8 @@ impl SimPhase {
             self.handle_event(event);
         }
         self.counts.virtual_micros += self.now - began;
-        // Check the properties that are only checked now and then.
+        // To save time, some properties are not checked after every step. Check them on the last
+        // state.
         self.world.catch_up();
         true
     }
@@ -260,23 +277,24 @@ impl SimPhase {
         self.take_replay_step(ReplayStep::Step(step))
     }
 
-    /// Takes a step if possible, and schedules its consequences. Returns whether a node noticed.
+    /// Takes a step if possible, and schedules its consequences. Returns whether the step had an
+    /// effect: it changed its node, produced an output, or violated a property.
     pub(super) fn take_replay_step(&mut self, step: ReplayStep) -> bool {
         if self.world.broken.is_some() {
             return false;
         }
-        let before = self
-            .record
-            .lines
-            .is_some()
-            .then(|| self.world.state.clone());
+        // A line for `--events` describes the step in the state before it.
+        let records_lines = self.record.lines.is_some();
+        let before = records_lines.then(|| self.world.state.clone());
 
         // A node may refuse a request at once, as a follower does. Usually the request then counts
         // as not made, and its client asks another node. In some simulations the operation fails
         // instead. That uses up one of a fixed number of operations, and later phases need theirs.
         // So only the safety phase, which has the random load, allows it.
         let is_safety_phase = matches!(self.load, ClientLoad::Random);
-        self.world.skips_refusals = !(is_safety_phase && self.conditions.counts_refusals);
+        let do_refusals_fail = is_safety_phase && self.conditions.counts_refusals;
+        self.world.skips_refusals = !do_refusals_fail;
+
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
         let Some(taken) = self.world.take(&step, loses_answers) else {
             return false;
@@ -286,15 +304,16 @@ impl SimPhase {
         self.follow_up(taken)
     }
 
-    /// Counts a step that was just taken, and schedules its consequences. Returns whether a node
-    /// noticed.
+    /// Counts a step that was just taken, and schedules its consequences. Returns whether the step
+    /// had an effect.
     pub(super) fn follow_up(&mut self, taken: TakenStep) -> bool {
         self.count_step(taken);
         if self.world.broken.is_some() {
             return true;
         }
-        // A node may be in the middle of a step, waiting for a free choice such as a vote. Wait
-        // until that is made.
+        // `note_changes` updates the facts that the clients have cached. But a node may be
+        // *undecided*: in the middle of its step, waiting for a nondeterministic decision such as a
+        // vote. Update them only once that step is complete.
         if self.world.model.undecided_node(&self.world.state).is_none() {
             self.note_changes(taken.changed);
         }
@@ -311,14 +330,14 @@ impl SimPhase {
         // meanwhile.
         let effects = std::mem::take(&mut self.world.effects);
         self.schedule_consequences(taken.step, &effects);
-        let is_noticed = !effects.is_no_op();
+        let has_effect = !effects.is_no_op();
         self.world.effects = effects;
         self.make_choices();
-        is_noticed
+        has_effect
     }
 
-    /// Lets each undecided node take a random case. Each step calls this again, until all nodes are
-    /// decided.
+    /// Makes a random decision for one undecided node. That is a step, whose `follow_up` calls this
+    /// again, so in the end no node is undecided.
     pub(super) fn make_choices(&mut self) {
         if let Some(node) = self.world.model.undecided_node(&self.world.state) {
             let last = self.world.state.node(node).choice.cases - 1;
@@ -378,20 +397,26 @@ impl SimPhase {
 
     fn expire(&mut self, node: NodeId, timer: TimerName, id: u64) {
         let SimCluster { model, state, .. } = &self.world;
-        // If the timer may not expire yet, try again soon.
+        // A system's timing assumptions may forbid the expiry for now. Then try again soon.
         if !model.may_expire(state, node, timer) {
             let soon = self.now + self.conditions.tick / 4 + 1;
             self.events.push(soon, SimEvent::Expire(node, timer, id));
             return;
         }
-        let set = state.node(node);
-        let limit = set.timer_index(timer).map(|index| set.timers[index].limit);
+
+        // `limit` is the bound of a search that this expiry counts against. It is `None` if the
+        // node does not have the timer set.
+        let owner = state.node(node);
+        let limit = owner
+            .timer_index(timer)
+            .map(|index| owner.timers[index].limit);
         self.timer_ids.remove(&(node, timer));
         if let Some(limit) = limit {
             self.take_step(ModelStep::Expire { node, timer, limit });
         }
     }
 
+    /// Schedules the expiry of a timer, in place of any earlier one. A `span` of `None` cancels it.
     fn set_timer(&mut self, node: NodeId, timer: TimerName, span: Option<Span>) {
         let Some(span) = span else {
             self.timer_ids.remove(&(node, timer));

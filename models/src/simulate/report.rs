@@ -1,4 +1,9 @@
-//! The result of a simulation.
+//! Builds the report of `tribunal simulate`, which runs a cluster in virtual time once for each
+//! seed. The input is the totals of all seeds that ran, and the shortened counterexample if one
+//! failed. The report has the verdict, and an entry for each property and goal.
+//!
+//! A listed property looks like a tested one, so the report lists only those that the simulation
+//! really checked.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,7 +46,8 @@ pub struct Report {
     /// A digest of all actions, their virtual times and the resulting nodes. The same program gives
     /// the same digest for the same seeds.
     pub digest: u64,
-    /// A failing seed with a short path, usually the first that fails.
+    /// The failing seed whose counterexample is reported. That is usually the first that fails, but
+    /// a later one may have a shorter path.
     pub failing: Option<FailingSeed>,
     /// All properties, and all goals with the number of seeds that reached them.
     pub properties: Vec<PropertyReport>,
@@ -56,8 +62,7 @@ pub struct FailingSeed {
     pub first: u64,
     /// The conditions that the seed chose, such as the cluster size, delays and faults, as text.
     pub conditions: Vec<(&'static str, String)>,
-    /// The number of actions that the seed had drawn at random until the violation, before its path
-    /// was shortened.
+    /// The number of random actions up to the violation, before the path was shortened.
     pub drawn: usize,
 }
 
@@ -71,17 +76,19 @@ impl FailingSeed {
         }
     }
 
-    /// Records that the path belongs to a smaller cluster than the seed chose.
+    /// Records that shortening has moved the path to a smaller cluster than the seed chose.
     pub(super) fn note_fewer_nodes(&mut self, nodes: u8) {
         // The first condition is the number of nodes.
-        let (_, of_path) = &mut self.conditions[0];
-        let drawn = std::mem::replace(of_path, nodes.to_string());
-        self.conditions.insert(1, ("nodes before shrinking", drawn));
+        let (_, node_count) = &mut self.conditions[0];
+        let original = std::mem::replace(node_count, nodes.to_string());
+        self.conditions
+            .insert(1, ("nodes before shrinking", original));
     }
 }
 
 /// The properties that simulations check for every system, with their descriptions.
 const BUILT_IN: [(&str, &str); 9] = [
+    // The code never panics.
     judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
     (
@@ -126,17 +133,20 @@ impl Report {
         let found = finding.as_ref();
         let verdict = verdict(spec, options, &totals, found.is_some());
         let system = (spec.build)(&(spec.default_bounds)(), bug);
-        let own = system.properties().into_iter();
-        // List only what the simulation checked. That leaves out: optional properties; properties
-        // about all paths, except those of the final state (`is_of_end`); with a seeded bug, the
-        // property that messages declared harmless have no effect; and liveness properties that no
-        // seed tested.
-        let always = own
+
+        let own_properties = system.properties().into_iter();
+        let checked_properties = own_properties
             .filter(|property| !property.is_optional)
+            // A `Recoverable` property says that some path leads to a good state. Refuting that
+            // takes a search of all paths, and a seed follows only one. The exception is a property
+            // of the final state (`is_of_end`).
             .filter(|it| it.is_of_end() || !matches!(it.check, CheckKind::Recoverable(_)))
             .map(|property| (property.name, property.about))
             .chain(BUILT_IN)
+            // A system may declare that a message is *dead*, and can have no more effect. That only
+            // holds for the correct system, so it is not checked with a seeded bug.
             .filter(|(name, _)| bug.is_none() || *name != judge::DEAD_MESSAGES)
+            // Leave out the liveness properties that no seed has tested.
             .filter(|(name, _)| {
                 let is_broken = found.is_some_and(|found| found.broken.property == *name);
                 is_broken || !liveness::is_untested(name, &totals.counts)
@@ -144,31 +154,42 @@ impl Report {
             .map(|(name, about)| {
                 let mut report = PropertyReport::always(name, about, verdict == Verdict::Valid);
                 if let Some(found) = found.filter(|found| found.broken.property == name) {
-                    // With `false`, the path is not known to be the shortest.
-                    report.set_violation(found.broken.why.clone(), found.path.clone(), false);
+                    let is_shortest = false;
+                    report.set_violation(found.broken.why.clone(), found.path.clone(), is_shortest);
                     report.script = Some(found.script.clone());
                     report.hint = with_general_hints([found.faults.clone()], spec, name);
                 }
                 report
             });
-        // Sort the goals in the system's order, followed by the goals that only some runs have.
+
+        // Sort the goals in the system's order, followed by the goals that only some seeds have.
         let names: Vec<_> = system.goals().iter().map(|goal| goal.name).collect();
         let position = |name| names.iter().position(|other| *other == name);
         let mut goals: Vec<_> = totals.counts.goals.iter().collect();
         goals.sort_by_key(|(name, _)| position(**name).unwrap_or(names.len()));
-        // A missed goal is no violation: another seed might reach it.
-        let goals = goals.iter();
-        // With `true`, a goal that no seed reached is shown as not reached, instead of unknown.
-        let goals = goals.map(|(name, it)| PropertyReport::goal(name, it.about, it.runs, true));
-        let distinct = |(name, all)| (name, BTreeSet::from_iter(all).into_iter().collect());
-        let properties = always.chain(goals).collect();
+        // Show a goal that no seed reached as "not reached", instead of unknown. That is no
+        // violation, because another seed might reach it.
+        let is_count_final = true;
+        let goal_reports = goals
+            .iter()
+            .map(|(name, it)| PropertyReport::goal(name, it.about, it.runs, is_count_final));
+        let properties = checked_properties.chain(goal_reports).collect();
 
         let mut counts = totals.counts;
+        // Add the number of seeds that checked each liveness property, which `judged` reads.
         liveness::add_tallies(spec, &mut counts);
+        let with_distinct_values =
+            |(name, all)| (name, BTreeSet::from_iter(all).into_iter().collect());
         Report {
             system: spec.name,
             bug,
-            settings: setup.space.varied.iter().cloned().map(distinct).collect(),
+            settings: setup
+                .space
+                .varied
+                .iter()
+                .cloned()
+                .map(with_distinct_values)
+                .collect(),
             seeds: options.seeds,
             seeds_run: totals.seeds,
             properties,
@@ -180,8 +201,8 @@ impl Report {
         }
     }
 
-    /// For each progress property, the seeds that checked it. Empty if a seed failed, because the
-    /// stages after its violation did not run.
+    /// For each liveness property, the seeds that checked it. Empty if a seed failed, because that
+    /// seed stopped at its violation and skipped its later checks.
     pub fn judged(&self) -> Vec<JudgedSeeds> {
         if self.failing.is_some() {
             return Vec::new();
@@ -200,16 +221,20 @@ impl Report {
     }
 }
 
+/// Decides the verdict. Without a violation, it is valid only if all seeds ran, something was
+/// tested, and every history could be checked. Otherwise it is unknown.
 fn verdict(
     spec: &SystemSpec,
     options: &SimulateOptions,
     totals: &SeedTotals,
-    found: bool,
+    has_violation: bool,
 ) -> Verdict {
     let covered = format!("{} of {} seeds ran", totals.seeds, options.seeds.count());
     let has_clients = spec.clients != Clients::None;
+    let [completed_operations, _open, _failed] = totals.counts.operations;
+    // `ended` is the reason why the simulation stopped early, if it did.
     match totals.ended {
-        _ if found => Verdict::Invalid,
+        _ if has_violation => Verdict::Invalid,
         Some(Stop::Time) => {
             let limit = options.timeout.unwrap_or_default();
             Verdict::Unknown(format!("stopped by the time limit of {limit:?}; {covered}"))
@@ -219,10 +244,10 @@ fn verdict(
         None if !has_clients && totals.counts.steps == 0 => {
             Verdict::Unknown("nothing happened in any seed".to_owned())
         }
-        // `operations[0]` counts the completed operations.
-        None if has_clients && totals.counts.operations[0] == 0 => {
+        None if has_clients && completed_operations == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }
+        // `unjudged` is the first seed whose history was too hard to check.
         None => totals.unjudged.map_or(Verdict::Valid, |seed| {
             Verdict::Unknown(format!(
                 "a history has too many open operations to check it, first in seed {seed}"

@@ -15,6 +15,9 @@
 //!                         |          |          |
 //! liveness phase        (copy)     (copy)      last
 //! ```
+//!
+//! A phase's `world` is its simulated cluster, and `broken` holds the first violation. Functions
+//! here return `None` if the caller's `stopped` asks them to give up.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
@@ -192,13 +195,17 @@ struct SeedRunner<'a> {
 }
 
 impl SeedRunner<'_> {
+    /// Runs the safety phase with its recoveries, and leaves the result in `outcome`.
     fn run(&mut self, mut safety: SimPhase) -> Option<()> {
-        let (steps, time) = (safety.conditions.steps, safety.conditions.duration);
+        let (all_steps, all_time) = (safety.conditions.steps, safety.conditions.duration);
         let mut fork_rng = SimRng::new(self.seed, RngStream::Fork);
         // Pause the safety phase at even intervals, and test that a copy of the cluster recovers.
         for part in 1..RECOVERIES {
-            let (steps, time) = (steps * part / RECOVERIES, time * part / RECOVERIES);
-            safety.run_until(steps, time, self.stopped).then_some(())?;
+            let (steps, time) = (all_steps * part / RECOVERIES, all_time * part / RECOVERIES);
+            if !safety.run_until(steps, time, self.stopped) {
+                return None;
+            }
+            // Leave a violation of the safety phase to the last `recover`, which records it.
             if safety.world.broken.is_some() {
                 break;
             }
@@ -207,9 +214,9 @@ impl SeedRunner<'_> {
             if self.outcome.broken.is_none() {
                 continue;
             }
-            // The copy has failed, and the report will print the nodes' states. If their `Debug` or
-            // their description panics, it cannot. So test that first, and report such a panic
-            // instead.
+            // The copy has failed, and the report will print the nodes' states. That is impossible
+            // if their `Debug` or their description panics. `format_panic` tries it, and returns
+            // such a panic as a violation, which is then reported instead.
             safety.world.broken = safety.world.format_panic();
             if safety.world.broken.is_some() {
                 break;
@@ -218,8 +225,11 @@ impl SeedRunner<'_> {
             return Some(());
         }
 
-        safety.run_to_end(self.stopped).then_some(())?;
-        // Formatting takes longer than a step, so test it once per seed.
+        if !safety.run_to_end(self.stopped) {
+            return None;
+        }
+        // A panic in formatting is a bug too. Formatting takes longer than a step, so test it only
+        // once per seed.
         let world = &mut safety.world;
         world.broken = world.broken.take().or_else(|| world.format_panic());
         self.outcome.is_last = true;
@@ -238,7 +248,7 @@ impl SeedRunner<'_> {
                 safety.conditions.has_unusual_settings || safety.conditions.faults.is_empty();
             self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
             // An empty core means that no set of nodes must make progress. All nodes are then
-            // healed, for the other stages.
+            // healed, because the liveness phase checks more than progress.
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
         }
         self.add_phase(&mut safety);
@@ -258,19 +268,23 @@ impl SeedRunner<'_> {
             shortened_property: None,
             stopped: self.stopped,
         };
-        let (mut later, stall) = liveness.run(safety.world)?;
-        self.judge_whole_history(&mut later.world);
-        self.add_phase(&mut later);
+        let (mut healed, stall) = liveness.run(safety.world)?;
+        self.judge_whole_history(&mut healed.world);
+        self.add_phase(&mut healed);
 
         let outcome = &mut self.outcome;
-        outcome.lines.extend(later.record.lines.unwrap_or_default());
+        outcome
+            .lines
+            .extend(healed.record.lines.unwrap_or_default());
         if outcome.broken.is_some() {
-            outcome.taken.extend(later.record.taken.unwrap_or_default());
+            outcome
+                .taken
+                .extend(healed.record.taken.unwrap_or_default());
         } else if let Some(stall) = stall {
             outcome.broken = Some(stall.violation);
             outcome.has_stalled = true;
         } else {
-            outcome.digest = content_hash(outcome.digest, &later.world.state.nodes);
+            outcome.digest = content_hash(outcome.digest, &healed.world.state.nodes);
         }
         Some(())
     }
@@ -297,6 +311,7 @@ impl SeedRunner<'_> {
         }
     }
 
+    /// Adds the counts of a finished phase to the outcome, and moves its violation there, if any.
     fn add_phase(&mut self, phase: &mut SimPhase) {
         let outcome = &mut self.outcome;
         outcome.counts.add_phase(&phase.counts);

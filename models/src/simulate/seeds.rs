@@ -28,9 +28,11 @@ pub(super) struct SeedTotals {
     pub(super) counts: Counts,
     /// A hash of all steps of these seeds, which is the same whenever they run.
     pub(super) digest: u64,
+    /// The lowest seed that is known to violate a property.
     pub(super) failing: Option<u64>,
     /// The first seed whose history was too hard to judge.
     pub(super) unjudged: Option<u64>,
+    /// The reason why some seeds did not run, unless that was a failing seed.
     pub(super) ended: Option<Stop>,
 }
 
@@ -44,8 +46,9 @@ struct SeedResult {
 /// The state that the workers share: the next seed to take, and the finished results.
 struct SeedQueue {
     seeds: Seeds,
-    next: AtomicU64,
-    /// The lowest seed known to fail. Later seeds need not run.
+    /// The position in `seeds` of the next seed to take.
+    next_index: AtomicU64,
+    /// The lowest seed known to fail, or `u64::MAX`. Later seeds need not run.
     failing: AtomicU64,
     stop: AtomicBool,
     /// Results that were not collected yet. Waking the collector for each would cost a twentieth of
@@ -64,7 +67,7 @@ pub(super) fn run_all(
 ) -> Result<SeedTotals, String> {
     let queue = SeedQueue {
         seeds,
-        next: AtomicU64::new(0),
+        next_index: AtomicU64::new(0),
         failing: AtomicU64::new(u64::MAX),
         stop: AtomicBool::new(false),
         finished: Mutex::default(),
@@ -77,7 +80,7 @@ pub(super) fn run_all(
                 let (running, queue) = (running.clone(), &queue);
                 scope.spawn(move || {
                     let _running = running;
-                    catch_panic(|| queue.run(setup))
+                    catch_panic(|| queue.work(setup))
                 })
             })
             .collect();
@@ -91,11 +94,15 @@ pub(super) fn run_all(
 }
 
 impl SeedQueue {
-    fn run(&self, setup: &SimSetup<'_>) {
-        while let Some(seed) = self.seeds.at(self.next.fetch_add(1, Ordering::Relaxed)) {
+    /// The loop of one worker: takes seeds and simulates them, until no more are needed.
+    fn work(&self, setup: &SimSetup<'_>) {
+        while let Some(seed) = self
+            .seeds
+            .at(self.next_index.fetch_add(1, Ordering::Relaxed))
+        {
             let is_needless = || {
-                let later = self.failing.load(Ordering::Relaxed) < seed;
-                later || self.stop.load(Ordering::Relaxed)
+                let follows_failure = self.failing.load(Ordering::Relaxed) < seed;
+                follows_failure || self.stop.load(Ordering::Relaxed)
             };
             if is_needless() {
                 return;
@@ -125,29 +132,30 @@ impl SeedQueue {
         progress: OnSimProgress<'_>,
     ) -> SeedTotals {
         let began = Instant::now();
-        let (mut totals, mut waiting) = (SeedTotals::default(), BTreeMap::new());
-        let mut ended = None;
+        let (mut totals, mut out_of_order) = (SeedTotals::default(), BTreeMap::new());
+        let mut stop_reason = None;
         loop {
-            let is_last = all_ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
+            let have_all_ended =
+                all_ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
             let finished = std::mem::take(&mut *self.finished.lock());
-            waiting.extend(finished.into_iter().map(|result| (result.seed, result)));
+            out_of_order.extend(finished.into_iter().map(|result| (result.seed, result)));
             // Add results only in order, so that the totals do not depend on which thread was
             // faster.
             while totals.failing.is_none()
                 && let Some(seed) = self.seeds.at(totals.seeds)
-                && let Some(next) = waiting.remove(&seed)
+                && let Some(next) = out_of_order.remove(&seed)
             {
                 totals.add(next);
             }
-            if is_last {
+            if have_all_ended {
                 break;
             }
 
             let flow = progress(totals.progress(began));
             let asked = flow.is_break().then_some(Stop::Asked);
             let late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-            ended = ended.or(asked).or(late.then_some(Stop::Time));
-            if ended.is_some() {
+            stop_reason = stop_reason.or(asked).or(late.then_some(Stop::Time));
+            if stop_reason.is_some() {
                 self.stop.store(true, Ordering::Relaxed);
             }
         }
@@ -156,7 +164,7 @@ impl SeedQueue {
         totals.failing = totals.failing.or((lowest < u64::MAX).then_some(lowest));
         // A limit only matters if it kept a seed from running.
         if totals.failing.is_none() && totals.seeds < self.seeds.count() {
-            totals.ended = ended;
+            totals.ended = stop_reason;
         }
         totals
     }

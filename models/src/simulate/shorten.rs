@@ -9,6 +9,9 @@
 //! 2. a *group*, such as all choices of n3, or all timeouts;
 //! 3. any *pair* of choices, such as a request and its response.
 //!
+//! `shorten_outcome` runs two *passes* over the whole path, and keeps the shorter result. In each,
+//! `shrink_choices` decides which candidates to try, and `PathShrinker` replays them.
+//!
 //! Only the *safety phase*, in which faults are injected, is shortened. The violation may instead
 //! be a *stall*: a lack of progress in the *liveness phase* after the faults. That phase then runs
 //! again after each candidate, with its own random stream.
@@ -49,13 +52,15 @@ pub(super) struct SeedFinding {
 /// seconds. A time limit would not give the same path on every host.
 const ALL_ACTIONS_MAX: u64 = 2_000_000;
 
-/// The number of actions for one *pass*, which shortens one path as far as it can.
+/// The number of actions that one pass may replay.
 const PASS_ACTIONS_MAX: u64 = 600_000;
 
 /// The work that is left for shortening paths.
 pub(super) enum ShorteningBudget {
+    /// The number of actions that may still be replayed.
     Actions(u64),
-    /// The deadline for the time that the user has asked for.
+    /// The deadline for the time that the user has asked for. `None` if that is too far away to
+    /// represent, so that there is no limit.
     Until(Option<Instant>),
 }
 
@@ -119,15 +124,19 @@ pub(super) fn shorten_outcome(
     // Make two passes, with and without removing groups first. The better way depends on the path.
     let paths = [true, false].map(|groups_first| {
         shrinker.cost = 0;
-        let spent = Cell::new(false);
+        // Once the budget is spent, every candidate is rejected untried, which ends the pass.
+        let is_spent = Cell::new(false);
         let mut try_candidate = |rest: &[SimChoice]| {
-            spent.set(budget.is_spent_by(shrinker.cost) || stopped());
-            (!spent.get()).then(|| shrinker.try_candidate(rest))?
+            is_spent.set(budget.is_spent_by(shrinker.cost) || stopped());
+            if is_spent.get() {
+                return None;
+            }
+            shrinker.try_candidate(rest)
         };
         let path = shrink_choices(
             outcome.taken.clone(),
             groups_first,
-            &spent,
+            &is_spent,
             &mut try_candidate,
         );
         budget.spend(shrinker.cost);
@@ -137,14 +146,15 @@ pub(super) fn shorten_outcome(
     shrinker.into_finding(setup, &best, failing)
 }
 
-/// Tries a candidate. Returns the part that was used, if it still violates the property.
+/// Tries a candidate. If it still violates the property, returns the choices that were really
+/// taken.
 type TryCandidate<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
 
 /// Removes chunks, groups and pairs of choices as long as that helps.
 fn shrink_choices(
     list: Vec<SimChoice>,
     groups_first: bool,
-    spent: &Cell<bool>,
+    is_spent: &Cell<bool>,
     try_candidate: &mut TryCandidate<'_, SimChoice>,
 ) -> Vec<SimChoice> {
     let mut best = match groups_first {
@@ -159,7 +169,7 @@ fn shrink_choices(
             best = without_any_group(best, try_candidate);
         }
         if best.len() == before {
-            best = without_pairs(best, spent, try_candidate);
+            best = without_pairs(best, is_spent, try_candidate);
         }
         if best.len() == before {
             return best;
@@ -230,17 +240,17 @@ fn without_groups<T: Clone>(
     })
 }
 
-/// Removes two choices at a time, and stops once the budget is `spent`, because merely
-/// listing all pairs would take minutes.
+/// Removes two choices at a time, and stops once the budget is spent, because merely listing all
+/// pairs would take minutes.
 fn without_pairs<T: Clone>(
     list: Vec<T>,
-    spent: &Cell<bool>,
+    is_spent: &Cell<bool>,
     try_candidate: &mut TryCandidate<'_, T>,
 ) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
-    while first < best.len() && !spent.get() {
-        let mut seconds = (first + 1..best.len()).take_while(|_| !spent.get());
+    while first < best.len() && !is_spent.get() {
+        let mut seconds = (first + 1..best.len()).take_while(|_| !is_spent.get());
         let shorter = seconds.find_map(|second| {
             let mut rest = best.clone();
             rest.remove(second);
@@ -259,11 +269,13 @@ fn without_pairs<T: Clone>(
 struct PathShrinker<'a> {
     liveness: LivenessPhase<'a>,
     property: &'static str,
+    /// True if the violation is a stall.
     has_stalled: bool,
     world: SimCluster,
     /// The world before each choice of the last candidate, and after all of them.
     snapshots: Vec<SimSnapshot>,
-    /// Each choice of the last candidate, with the choice that was actually taken, if any.
+    /// Each choice of the last candidate, with the choice that was really taken. If a choice has
+    /// become impossible, that is a similar one, or none.
     tried: Vec<(SimChoice, Option<SimChoice>)>,
     /// The number of actions that this pass has replayed.
     cost: u64,
@@ -272,10 +284,11 @@ struct PathShrinker<'a> {
 impl PathShrinker<'_> {
     fn try_candidate(&mut self, choices: &[SimChoice]) -> Option<Vec<SimChoice>> {
         self.replay(choices);
-        let broken = self.world.broken.as_ref().map(|broken| broken.property);
+        let violated_by_step = self.world.broken.as_ref().map(|broken| broken.property);
         // Some violations show in no single step, and need a check of their own at the end.
-        let still_fails = match broken {
+        let still_fails = match violated_by_step {
             None if self.has_stalled => self.stalls(),
+            // The panic may be in the code that formats a node's state.
             None if self.property == NO_PANIC => self.world.format_panic().is_some(),
             // Steps do not check a history of more than 32 operations.
             None if self.is_of_long_history() => {
@@ -283,7 +296,7 @@ impl PathShrinker<'_> {
                 self.cost += LONG_HISTORY_COST;
                 broken.is_some_and(|broken| broken.property == self.property)
             }
-            broken => broken == Some(self.property),
+            violated => violated == Some(self.property),
         };
         let taken = self.tried.iter().filter_map(|(_, taken)| taken.clone());
         still_fails.then(|| taken.collect())
@@ -298,6 +311,7 @@ impl PathShrinker<'_> {
         self.world.has_long_history() && self.world.model.properties.iter().any(is_it)
     }
 
+    /// Brings `world` to the state after these choices, or to their first violation.
     fn replay(&mut self, choices: &[SimChoice]) {
         // Resume from the snapshot at the end of the common beginning.
         let pairs = self.tried.iter().zip(choices);

@@ -1,12 +1,15 @@
-//! Checks a simulated cluster after each step. Only the properties that read a changed part of the
-//! state are evaluated.
+//! Checks the invariants and goals of a simulated cluster after each step. Two things make that
+//! cheap:
 //!
-//! A simulation is normally *light*: it defers the properties whose violations last, and checks
-//! them once for several steps. A simulation that has failed is repeated without deferring, to find
-//! the step.
+//! 1. A property is a pure function of the parts of the state that it reads, such as the disks or
+//!    the messages. So it is evaluated again only after a step that has changed one of these parts.
+//! 2. Some violations persist for many steps, as two contradictory logs do. A simulation is
+//!    normally *light*: it defers such *lasting* properties, and checks them once for several
+//!    steps. A simulation that has failed is repeated without deferring, to find the exact step.
 //!
-//! A *long* seed, which has hundreds of operations, defers all properties of states. Its history is
-//! checked as a whole, each time that the faults have been healed and the cluster has recovered.
+//! A *long* simulation, which has hundreds of operations, defers all invariants. Its history is not
+//! checked here, but as a whole, each time that the faults have been healed and the cluster has
+//! recovered.
 
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::CheckKind;
@@ -14,13 +17,15 @@ use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
 use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::model::AnyModel;
 
-/// All parts of the state that a judgement has ever read. It may read different parts each time,
-/// and for each node.
+/// The parts of the state that a property or a goal has read in all its evaluations so far, or
+/// `None` before the first. The parts add up, because it may read different ones each time, and for
+/// each node.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Dependencies(Option<Parts>);
 
 impl Dependencies {
-    /// Runs `judge`, unless its result cannot have changed since the last time.
+    /// Runs `judge`, and returns its result. Returns `None` instead if `judge` has read none of the
+    /// parts that have `changed`, so that its result would be the same as before.
     #[inline]
     pub(super) fn evaluate_if_changed<T>(
         &mut self,
@@ -36,50 +41,53 @@ impl Dependencies {
     }
 }
 
-/// The number of steps after which a light run checks the deferred properties. With this many, they
-/// take about a twentieth of the time of a run, so a larger number would gain little.
-const PUT_OFF_STEPS: u32 = 24;
+/// The number of steps after which the deferred properties are checked. With this many, they
+/// take about a twentieth of the time of a simulation, so a larger number would gain little.
+const DEFERRED_STEPS: u32 = 24;
 
-/// The properties of states, by their indices in the model.
+/// Properties of single states, each with its index in `model.properties`.
 type Invariants = Vec<(usize, Dependencies)>;
 
-/// The properties and goals of one run, with the parts of the state that each depends on.
+/// The properties and goals of one simulation, with the parts of the state that each depends on.
 #[derive(Clone)]
 pub(super) struct StepJudge {
     each_step: Invariants,
-    put_off: Invariants,
+    deferred: Invariants,
     /// The number of steps since the deferred properties were checked.
-    unjudged_steps: u32,
-    /// The goals that were not reached yet.
+    steps_since_catch_up: u32,
+    /// The goals that were not reached yet, each with its index in `model.goals`.
     open_goals: Vec<(usize, Dependencies)>,
 }
 
 impl StepJudge {
+    /// Creates a judge that defers nothing.
     pub(super) fn new(model: &AnyModel) -> Self {
-        let is_of_states = |place: &usize| {
-            let check = model.properties[*place].check;
+        let is_invariant = |index: &usize| {
+            let check = model.properties[*index].check;
             matches!(
                 check,
                 CheckKind::Cluster | CheckKind::Node | CheckKind::Pair
             )
         };
-        let invariants = (0..model.properties.len()).filter(is_of_states);
-        let unread = |place| (place, Dependencies::default());
+        let invariants = (0..model.properties.len()).filter(is_invariant);
+        let never_evaluated = |index| (index, Dependencies::default());
         StepJudge {
-            each_step: invariants.map(unread).collect(),
-            put_off: Vec::new(),
-            unjudged_steps: 0,
-            open_goals: (0..model.goals.len()).map(unread).collect(),
+            each_step: invariants.map(never_evaluated).collect(),
+            deferred: Vec::new(),
+            steps_since_catch_up: 0,
+            open_goals: (0..model.goals.len()).map(never_evaluated).collect(),
         }
     }
 
-    /// Makes the run light. A long run defers all properties of states: it tests what builds up
+    /// Makes the simulation light. A long one defers all invariants: it tests what builds up
     /// over time, and its logs make each check slow.
     pub(super) fn lighten(&mut self, model: &AnyModel, is_long: bool) {
-        let can_wait = |(place, _): &mut (usize, _)| is_long || model.properties[*place].is_lasting;
-        self.put_off.extend(self.each_step.extract_if(.., can_wait));
+        let can_wait = |(index, _): &mut (usize, _)| is_long || model.properties[*index].is_lasting;
+        self.deferred
+            .extend(self.each_step.extract_if(.., can_wait));
     }
 
+    /// Checks the state after a step, which has `changed` these parts.
     pub(super) fn find_violation(
         &mut self,
         model: &AnyModel,
@@ -89,8 +97,8 @@ impl StepJudge {
         if let Some(violation) = find_among(&mut self.each_step, model, state, changed) {
             return Some(violation);
         }
-        self.unjudged_steps += 1;
-        match self.unjudged_steps >= PUT_OFF_STEPS {
+        self.steps_since_catch_up += 1;
+        match self.steps_since_catch_up >= DEFERRED_STEPS {
             true => self.catch_up(model, state),
             false => None,
         }
@@ -102,15 +110,17 @@ impl StepJudge {
         model: &AnyModel,
         state: &mut AnyCluster,
     ) -> Option<Violation> {
-        self.unjudged_steps = 0;
-        // Any node may have changed since the last time.
+        self.steps_since_catch_up = 0;
+        // A property is evaluated only for the nodes in `touched`, which are those of the last
+        // step. But any node may have changed since the deferred properties were checked.
         state.touched = ALL_TOUCHED;
-        find_among(&mut self.put_off, model, state, Parts::ALL)
+        find_among(&mut self.deferred, model, state, Parts::ALL)
     }
 
+    /// Removes the goals that this state reaches from `open_goals`.
     pub(super) fn note_goals(&mut self, model: &AnyModel, state: &AnyCluster, changed: Parts) {
-        self.open_goals.retain_mut(|(place, dependencies)| {
-            let is_reached = || model.system.is_reached(*place, state);
+        self.open_goals.retain_mut(|(index, dependencies)| {
+            let is_reached = || model.system.is_reached(*index, state);
             dependencies.evaluate_if_changed(changed, is_reached) != Some(true)
         });
     }
@@ -120,15 +130,16 @@ impl StepJudge {
     }
 }
 
+/// Returns the first violation of one of these invariants.
 fn find_among(
     invariants: &mut Invariants,
     model: &AnyModel,
     state: &AnyCluster,
     changed: Parts,
 ) -> Option<Violation> {
-    for (place, dependencies) in invariants {
-        let judge = || model.judge_one(*place, state);
-        if let Some(Some(violation)) = dependencies.evaluate_if_changed(changed, judge) {
+    for (index, dependencies) in invariants {
+        let judge = || model.judge_one(*index, state);
+        if let Some(violation) = dependencies.evaluate_if_changed(changed, judge).flatten() {
             return Some(violation);
         }
     }

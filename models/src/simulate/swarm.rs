@@ -19,6 +19,10 @@
 //! busy seeds. Half of all seeds take their operations from a workload of `tribunal run`, and half
 //! from the system's own fixed list, its *plan*.
 //!
+//! `SwarmSpace` has the options that all seeds share, and `SwarmConfig::draw` picks the conditions
+//! of one seed from them. After the faults, `fault_free` derives the conditions under which the
+//! cluster must recover. The functions at the end of the file choose the size and the settings.
+//!
 //! # Settings
 //!
 //! `spec.draws` has the system's ranges for all random choices. A setting gets its value by the
@@ -52,8 +56,8 @@ const MS: Micros = 1_000;
 /// The conditions of one seed. Probabilities are in thousandths, and periods are approximate.
 #[derive(Clone, Debug)]
 pub(super) struct SwarmConfig {
-    /// The nodes, settings and operations. For retries and operators' requests, it only matters
-    /// whether the limit is 0.
+    /// The nodes, settings and operations. A simulation does not count retries or operators'
+    /// requests (`ON_OFF_LIMITS`): a limit of 0 turns them off, and any other allows any number.
     pub(super) bounds: Bounds,
     /// The workload and its operations, unless clients follow the system's plan.
     pub(super) workload: Option<(&'static str, Vec<WorkloadOp>)>,
@@ -78,7 +82,9 @@ pub(super) struct SwarmConfig {
     pub(super) tick: Micros,
     /// The longest delay of a disk write.
     pub(super) disk: Micros,
+    /// The kinds of faults that this seed injects.
     pub(super) faults: Vec<Fault>,
+    /// The time between two faults.
     pub(super) fault_every: Micros,
     /// The longest duration of a fault.
     pub(super) fault_lasts: Micros,
@@ -157,19 +163,21 @@ pub(super) struct SwarmSpace {
     listed: SettingValues,
     /// The possible values of each setting in a seed that does.
     pub(super) varied: SettingValues,
-    has_small_seeds: bool,
+    /// True if the system has chosen its own sizes and settings.
+    is_tuned: bool,
 }
 
+/// The name of each of the system's settings, with the values that a seed chooses from.
 type SettingValues = Vec<(&'static str, Vec<u8>)>;
 
 impl SwarmSpace {
     pub(super) fn new(spec: &SystemSpec, fixed: &[(&'static str, u8)], faults: Vec<Fault>) -> Self {
-        // A system counts as tuned if it also declares how `tribunal check` should begin its
-        // generated searches.
+        // No flag says that a system is tuned. The sign is that its author has also taken the
+        // trouble to define `bases`, from which `tribunal check` generates searches.
         let is_tuned = !(spec.bases)().is_empty();
         let (profiles, checked_features) = ((spec.profiles)(), (spec.features)());
         let other_values = |setting: &Setting| {
-            let values = profiles
+            let of_predefined_searches = profiles
                 .iter()
                 .map(|it| it.bounds.setting((spec.settings)(), setting.name));
             // Try values near the default only if `tribunal check` varies this setting too. Any
@@ -177,7 +185,7 @@ impl SwarmSpace {
             let mut varied_by_check = checked_features.iter().flat_map(|it| &it.settings);
             let may_vary = varied_by_check.any(|(name, _)| *name == setting.name);
             let near_default = setting.other_values().filter(|_| may_vary && !is_tuned);
-            values.chain(near_default).collect()
+            of_predefined_searches.chain(near_default).collect()
         };
 
         SwarmSpace {
@@ -185,7 +193,7 @@ impl SwarmSpace {
             faults,
             listed: setting_values(spec, fixed, &|_| Vec::new()),
             varied: setting_values(spec, fixed, &other_values),
-            has_small_seeds: !is_tuned,
+            is_tuned,
         }
     }
 }
@@ -202,8 +210,10 @@ impl SwarmConfig {
         }
         if spec.assumptions.links.are_reliable() {
             self.duplicate_chance = 0;
-            // The messages of a node that has crashed can still be lost.
-            self.loss_chance *= u64::from(spec.assumptions.has_crashes);
+            // Reliable links lose messages only if a node has crashed.
+            if !spec.assumptions.has_crashes {
+                self.loss_chance = 0;
+            }
         }
         self
     }
@@ -215,10 +225,10 @@ impl SwarmConfig {
         if setup.spec.has_long_seeds && seed.is_multiple_of(LONG_EVERY) {
             return usual.make_long(rng);
         }
-        if setup.space.has_small_seeds && rng.chance(SMALL_PERMILLE) {
+        if !setup.space.is_tuned && rng.chance(SMALL_PERMILLE) {
             return usual.make_small(setup, rng);
         }
-        if setup.space.has_small_seeds && rng.chance(BUSY_PERMILLE) {
+        if !setup.space.is_tuned && rng.chance(BUSY_PERMILLE) {
             return usual.make_busy(setup, seed, rng);
         }
         usual
@@ -231,7 +241,7 @@ impl SwarmConfig {
         let small = self.with_nodes(setup, SMALL_NODES).unwrap_or(self);
         let writes = rng.between(2, 4) as u8 + RESERVED;
         let reads = small.bounds.get(Limit::Reads).min(rng.between(1, 3) as u8);
-        let bounds = small
+        let few_operations = small
             .bounds
             .with(Limit::Operations, writes)
             .with(Limit::Reads, reads);
@@ -242,10 +252,11 @@ impl SwarmConfig {
         let workload = small.workload.clone().filter(|_| !has_plan);
         let delay = small.election_timeout / rng.one_of(&[2, 4, 8]);
         SwarmConfig {
+            // A workload's operations were generated for the old bounds.
             bounds: if workload.is_some() {
                 small.bounds
             } else {
-                bounds
+                few_operations
             },
             workload,
             delay,
@@ -292,16 +303,16 @@ impl SwarmConfig {
             false => busy.faults.clone(),
         };
 
-        let (election_timeout, quick) = (busy.election_timeout, busy.election_timeout / 20);
+        let (election_timeout, short_delay) = (busy.election_timeout, busy.election_timeout / 20);
         SwarmConfig {
             bounds,
             workload,
             faults,
             early_chance: rng.one_of(&[150, 400]),
-            delay: quick,
+            delay: short_delay,
             slow_chance: rng.one_of(&[0, 50]),
             loss_chance: rng.one_of(&[100, 300, 500]),
-            disk: busy.disk.min(quick),
+            disk: busy.disk.min(short_delay),
             fault_every: election_timeout,
             fault_lasts: 3 * election_timeout,
             request_every: election_timeout / rng.one_of(&[1, 1, 2]),
@@ -336,17 +347,17 @@ impl SwarmConfig {
         // them all.
         let bounds = bounds.with(Limit::Retries, 0);
 
-        let (election_timeout, quick) = (self.election_timeout, self.election_timeout / 20);
+        let (election_timeout, short_delay) = (self.election_timeout, self.election_timeout / 20);
         SwarmConfig {
             bounds,
             workload: None,
             early_chance: self.early_chance.min(20),
-            delay: self.delay.min(quick),
+            delay: self.delay.min(short_delay),
             slow_chance: self.slow_chance.min(5),
             loss_chance: self.loss_chance.min(20),
             duplicate_chance: self.duplicate_chance.min(20),
             tick: self.tick.max(election_timeout),
-            disk: self.disk.min(quick),
+            disk: self.disk.min(short_delay),
             fault_every: 6 * election_timeout,
             fault_lasts: 4 * election_timeout,
             amid_writes: self.amid_writes.min(2),
@@ -363,10 +374,13 @@ impl SwarmConfig {
         }
     }
 
+    /// Chooses all conditions of an ordinary seed. A value that a list has twice is twice as
+    /// likely.
     fn draw_usual(setup: &SimSetup<'_>, seed: u64) -> Self {
         let rng = &mut SimRng::new(seed, RngStream::Conditions);
         let faults = &setup.space.faults;
-        // The seed is sure to have this pair of features. All others are left to chance.
+        // Each seed is assigned a pair of features, such as crashes and lossy links, which it is
+        // sure to have. All others are left to chance.
         let pair = features::pair_for_seed(&setup.space.features, seed);
         let has = |feature| pair.contains(&feature);
         let election_timeout = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
@@ -377,21 +391,23 @@ impl SwarmConfig {
             election_timeout / 4,
             election_timeout,
         ]);
-        let kinds = rng.between(0, faults.len() as u64) as usize;
-        let drawn = rng.sample(faults.to_vec(), kinds.max(1));
-        let is_enabled = |fault: &Fault| drawn.contains(fault) || has(SwarmFeature::Fault(*fault));
-        let (usual, variety) = (
-            draw_bounds(setup, rng, &pair),
-            &mut SimRng::new(seed, RngStream::Variety),
-        );
-        let bounds = vary_settings(setup, usual, variety);
+        let kind_count = rng.between(0, faults.len() as u64) as usize;
+        let chosen_faults = rng.sample(faults.to_vec(), kind_count.max(1));
+        let is_enabled =
+            |fault: &Fault| chosen_faults.contains(fault) || has(SwarmFeature::Fault(*fault));
+        let unvaried_bounds = draw_bounds(setup, rng, &pair);
+
+        // The varied settings and the workload have their own random stream, so that they do not
+        // affect the other choices.
+        let variety = &mut SimRng::new(seed, RngStream::Variety);
+        let bounds = vary_settings(setup, unvaried_bounds, variety);
         let workload = variety.one_of(setup.spec.workloads);
         let workload = workload.map(|it| (it.name, it.operations(seed, &bounds)));
         SwarmConfig {
             faults: faults.iter().copied().filter(is_enabled).collect(),
             bounds,
             workload,
-            has_unusual_settings: bounds != usual,
+            has_unusual_settings: bounds != unvaried_bounds,
 
             election_timeout,
             heartbeat: election_timeout / rng.one_of(&[2, 4, 6]),
@@ -445,14 +461,14 @@ impl SwarmConfig {
     /// example until a lease has ended. `longest_wait` is the maximum of that in ticks, and extends
     /// the time limit.
     pub(super) fn fault_free(&self, longest_wait: u64) -> Self {
-        let quick = (self.election_timeout / 50).max(2);
+        let short_delay = (self.election_timeout / 50).max(2);
         SwarmConfig {
             early_chance: 0,
-            delay: self.delay.min(quick),
+            delay: self.delay.min(short_delay),
             slow_chance: 0,
             loss_chance: 0,
             duplicate_chance: 0,
-            disk: self.disk.min(quick),
+            disk: self.disk.min(short_delay),
             faults: Vec::new(),
             amid_writes: 0,
             amid_sends: 0,
@@ -475,11 +491,11 @@ impl SwarmConfig {
         let is_on = |limit: &Limit| self.bounds.get(*limit) > 0;
         let on = ON_OFF_LIMITS.into_iter().filter(is_on);
         let on: Vec<&str> = on.map(Limit::name).collect();
-        let drawn = ["nodes", "operations", "reads"];
+        let is_count = |name: &str| ["nodes", "operations", "reads"].contains(&name);
+        let is_setting = |name: &str| settings.iter().any(|setting| setting.name == name);
         let bounds = self.bounds.named(settings).into_iter();
-        let own = |name: &str| settings.iter().any(|setting| setting.name == name);
         let mut all: Vec<_> = bounds
-            .filter(|(name, _)| drawn.contains(name) || own(name))
+            .filter(|(name, _)| is_count(name) || is_setting(name))
             .map(|(name, value)| (name, value.to_string()))
             .collect();
         all.extend(self.workload.iter().map(|it| ("workload", it.0.to_owned())));
@@ -520,15 +536,16 @@ fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) ->
     let (spec, values) = (setup.spec, &setup.space.listed);
     let draws = (spec.draws)();
     let fits = |bounds: &Bounds| spec.refusal(bounds).is_none();
-    let mut drawn = (0..DRAWS_MAX).map(|_| {
+    let mut attempts = (0..DRAWS_MAX).map(|_| {
         let nodes = Bounds::of(rng.one_of(draws.nodes));
         let values = values.iter().map(|(name, all)| (*name, rng.one_of(all)));
         with_settings(spec, nodes, values)
     });
-    let drawn = drawn.find(fits);
+    let fitting = attempts.find(fits);
     // If no attempt fits, fall back on the fixed settings with defaults for the rest.
-    let bounds = drawn.or_else(|| fixed_bounds(setup).find(fits));
+    let bounds = fitting.or_else(|| fixed_bounds(setup).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
+
     let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
     let reads_min = pair.contains(&SwarmFeature::Allows(Limit::Reads)).into();
     let reads = rng.between(reads_min, draws.reads_max.into()) as u8;
@@ -536,20 +553,26 @@ fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) ->
         .with(Limit::Operations, operations)
         .with(Limit::Reads, reads);
     ON_OFF_LIMITS.into_iter().fold(bounds, |bounds, limit| {
-        let is_there = rng.chance(400) || pair.contains(&SwarmFeature::Allows(limit));
-        bounds.with(limit, is_there.into())
+        let is_on = rng.chance(400) || pair.contains(&SwarmFeature::Allows(limit));
+        bounds.with(limit, is_on.into())
     })
 }
 
 /// In half of the seeds, varies the settings that are neither fixed nor listed.
-fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bounds {
-    let (spec, mut bounds) = (setup.spec, usual);
-    let pairs = setup.space.listed.iter().zip(&setup.space.varied);
-    let is_varied = rng.chance(500);
-    for (_, (name, values)) in pairs.filter(|(listed, all)| is_varied && listed != all) {
-        let varied = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
-        // Keep the new value only if the system accepts it.
-        bounds = spec.refusal(&varied).map_or(varied, |_| bounds);
+fn vary_settings(setup: &SimSetup<'_>, mut bounds: Bounds, rng: &mut SimRng) -> Bounds {
+    let (spec, space) = (setup.spec, &setup.space);
+    let varies_settings = rng.chance(500);
+    if !varies_settings {
+        return bounds;
+    }
+
+    // A setting has the same values in both lists if it is fixed, listed, or has only its default.
+    let both_lists = space.listed.iter().zip(&space.varied);
+    for (_, (name, values)) in both_lists.filter(|(listed, varied)| listed != varied) {
+        let candidate = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
+        if spec.refusal(&candidate).is_none() {
+            bounds = candidate;
+        }
     }
     bounds
 }
@@ -600,7 +623,10 @@ fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
 /// Fails if the system refuses the fixed settings at every cluster size.
 pub(super) fn check_settings(setup: &SimSetup<'_>) -> Result<(), String> {
     let refusals = fixed_bounds(setup).map(|bounds| setup.spec.refusal(&bounds));
-    // `None` means that some size is accepted. Otherwise any of the refusals will do.
-    let refused = refusals.collect::<Option<Vec<_>>>();
-    refused.and_then(|mut all| all.pop()).map_or(Ok(()), Err)
+    // This is `None` as soon as one size has no refusal.
+    let refusal_of_each_size = refusals.collect::<Option<Vec<_>>>();
+    match refusal_of_each_size.and_then(|mut all| all.pop()) {
+        Some(why) => Err(why),
+        None => Ok(()),
+    }
 }

@@ -46,14 +46,18 @@ pub(super) struct SimCluster {
     /// The system with its bounds, as searches use it too.
     pub(super) model: Rc<AnyModel>,
     pub(super) state: AnyCluster,
+    /// The violation that the last step has caused, if any.
     pub(super) broken: Option<Violation>,
     /// The kind of length with which each running timer was set, such as a heartbeat or an election
     /// timeout.
     pub(super) spans: TimerSpans,
+    /// The checker of the properties and goals.
     pub(super) judge: StepJudge,
     /// The effects of the last step on its node.
     pub(super) effects: StepEffects,
+    /// Runs the system's code for nodes and for the ghost, whose types this module does not know.
     stepper: Box<dyn DynStepper>,
+    /// By node, from n1.
     memos: Vec<NodeMemo>,
     /// True if a request that is refused at once counts as not made, so that its client can ask
     /// another node.
@@ -103,7 +107,8 @@ fn relaxed_bounds(chosen_bounds: Bounds) -> Bounds {
     })
 }
 
-/// The limits that are either unbounded or zero in a simulation.
+/// The limits that are either unbounded or zero in a simulation. Each turns a feature on or off,
+/// such as compaction.
 pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
     Limit::Retries,
     Limit::Compactions,
@@ -142,9 +147,9 @@ impl SimCluster {
         }
 
         let mut judge = StepJudge::new(&model);
-        let observed = state.broken().cloned();
-        let first = || judge.find_violation(&model, &mut state, Parts::ALL);
-        let broken = observed.or_else(|| or_panic(first));
+        let violation_of_start = state.broken().cloned();
+        let check_all = || judge.find_violation(&model, &mut state, Parts::ALL);
+        let broken = violation_of_start.or_else(|| or_panic(check_all));
         SimCluster {
             memos: vec![NodeMemo::default(); state.size()],
             model: Rc::new(model),
@@ -267,13 +272,13 @@ impl SimCluster {
 
         let mut is_futile = false;
         self.broken = or_panic(|| {
-            let of_reaction = self.react(step, message);
-            is_futile = of_reaction.is_none() && self.is_futile(step);
+            let violation_of_reaction = self.react(step, message);
+            is_futile = violation_of_reaction.is_none() && self.is_futile(step);
             if is_futile {
                 return None;
             }
             taken.answer_lost = self.may_lose_answers() && loses_answers();
-            of_reaction.or_else(|| self.complete(&mut taken))
+            violation_of_reaction.or_else(|| self.complete(&mut taken))
         });
         if is_futile {
             return None;
@@ -305,8 +310,8 @@ impl SimCluster {
         taken
     }
 
-    /// Lets the node of a step react. Returns a violation if the node reacts to a dead message, or
-    /// violates a rule about steps.
+    /// Lets the node of a step react. Returns a violation if the node violates a rule about steps,
+    /// or reacts to a *dead* message: one that the system has declared to be without effect.
     fn react(&mut self, step: ModelStep, message: Option<&SharedEnvelope>) -> Option<Violation> {
         self.effects.clear();
         let id = step.node()?;
@@ -321,28 +326,25 @@ impl SimCluster {
         });
 
         let rules = self.conditional_rules.iter().copied();
-        let suspended = rules.filter(|rule| !self.model.system.applies(rule, &self.state));
-        let suspended: Vec<&str> = suspended.collect();
+        let inapplicable_rules = rules.filter(|rule| !self.model.system.applies(rule, &self.state));
+        let inapplicable_rules: Vec<&str> = inapplicable_rules.collect();
 
         self.give_input(id, input);
 
         if let Some(heeded) = dead.filter(|_| !self.effects.is_no_op()) {
             return Some(self.model.dead_message_violation(heeded));
         }
-        let mut broken = self
-            .effects
-            .outputs
-            .iter()
-            .filter_map(AnyOutput::broken_rule);
-        broken
-            .find(|violation| self.is_judged && !suspended.contains(&violation.property))
+        let outputs = self.effects.outputs.iter();
+        outputs
+            .filter_map(AnyOutput::broken_rule)
+            .find(|violation| self.is_judged && !inapplicable_rules.contains(&violation.property))
             .cloned()
     }
 
     fn give_input(&mut self, id: NodeId, input: AnyInput<'_>) {
-        let at = (id, self.state.node_mut(id));
+        let node_with_id = (id, self.state.node_mut(id));
         self.stepper
-            .react(at, input, &self.model.settings, &mut self.effects);
+            .react(node_with_id, input, &self.model.settings, &mut self.effects);
         if self.effects.changed {
             let memo = &mut self.memos[index_of(id)];
             memo.leads = None;
@@ -373,6 +375,7 @@ impl SimCluster {
         }
     }
 
+    /// Returns whether the last step has responses whose loss could lead to a retry.
     fn may_lose_answers(&self) -> bool {
         let outputs = &self.effects.outputs;
         self.is_judged
@@ -391,9 +394,9 @@ impl SimCluster {
             return None;
         }
 
-        let of_ghost = self.observe_node(taken);
-        let of_history = self.update_history(taken);
-        earlier_violation(of_ghost, of_history).or_else(|| {
+        let violation_of_ghost = self.observe_node(taken);
+        let violation_of_history = self.update_history(taken);
+        earlier_violation(violation_of_ghost, violation_of_history).or_else(|| {
             self.judge
                 .find_violation(&self.model, &mut self.state, taken.changed)
         })
@@ -453,21 +456,31 @@ impl SimCluster {
     fn observe_node(&mut self, taken: &mut TakenStep) -> Option<(usize, Violation)> {
         let id = taken.step.node().filter(|_| !self.effects.is_no_op())?;
         let AnyCluster { nodes, ghost, .. } = &mut self.state;
-        let at = (id, &*nodes[index_of(id)]);
-        let (is_written, broken) = self.stepper.observe(ghost.make_mut(), at, &self.effects);
+        let node_with_id = (id, &*nodes[index_of(id)]);
+        let (has_ghost_changed, broken) =
+            self.stepper
+                .observe(ghost.make_mut(), node_with_id, &self.effects);
 
-        self.state.touched |= 1 << id.0 | if is_written { GHOST } else { 0 };
+        // `touched` has a bit for each node, and one for the ghost.
+        self.state.touched |= 1 << id.0;
+        if has_ghost_changed {
+            self.state.touched |= GHOST;
+        }
         // `changes_shown` is true if properties would see a different state machine.
         taken.changed |= Parts::MACHINES.only_if(self.effects.changes_shown)
             | Parts::DISKS.only_if(self.effects.wrote)
             | Parts::CLOCKS.only_if(matches!(taken.step, ModelStep::Tick { .. }))
-            | Parts::GHOST.only_if(is_written);
+            | Parts::GHOST.only_if(has_ghost_changed);
         broken
     }
 
+    /// Adds the step's requests and responses to the history. Returns a violation like
+    /// `observe_node`.
     fn update_history(&mut self, taken: &mut TakenStep) -> Option<(usize, Violation)> {
         let outputs = &self.effects.outputs;
         let mut events = client_events(&self.state, taken.step, outputs, taken.answer_lost)?;
+        // A long history is too costly to check after each step. `judge_history` checks it at the
+        // end.
         events.defers_long_history = true;
 
         taken.changed |= Parts::CLIENTS | Parts::ANY_RESULT;
@@ -476,7 +489,10 @@ impl SimCluster {
             memo.futile_requests.clear();
         }
         let history = self.state.history.make_mut();
-        self.model.system.update_history(history, &events, None)
+        let only_property = None;
+        self.model
+            .system
+            .update_history(history, &events, only_property)
     }
 
     /// Makes the rest of the simulation check some costly properties only now and then.

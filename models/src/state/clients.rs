@@ -19,9 +19,14 @@
 //! A failed operation can be retried while the bound on retries allows it. For its client, it then
 //! never failed.
 //!
-//! The history is checked incrementally, and failed operations are left out. That takes one bit of
-//! a 32-bit set for each operation. So a longer history, as some simulations have, keeps the order
-//! of its events instead, and is checked as a whole.
+//! # Short and long histories
+//!
+//! A *short* history has at most 32 operations, so that a set of them fits into a `u32`. Every
+//! search has a short one. An `Incremental` checker follows it event by event, and leaves out the
+//! operations that have failed.
+//!
+//! Some simulations have a *long* history. That only numbers its events (`EventOrder`), and the
+//! caller checks it as a whole, by the times from `times_of`.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -33,8 +38,8 @@ use tribunal_machine::{NodeId, Outcome};
 #[derive(Clone)]
 pub struct History<R, O: Specification> {
     operations: Vec<OpProgress<R>>,
-    /// The checker of the history. It is not part of the state: in a search, its verdicts follow
-    /// from the operations.
+    /// The checker of the history. `Eq` and `Hash` ignore it. That is sound in a search, because
+    /// the verdict of a short history follows from `operations`.
     judge: HistoryJudge<O>,
 }
 
@@ -56,6 +61,7 @@ enum HistoryJudge<O: Specification> {
 struct EventOrder {
     invoked: Vec<u32>,
     completed: Vec<u32>,
+    /// The last number that was given out.
     events: u32,
 }
 
@@ -96,8 +102,9 @@ pub struct OpProgress<R> {
     pub before: u32,
     /// The number of requests sent for the operation.
     pub attempts: u8,
-    /// A bit set of the nodes that still owe a response. A node that crashes forgets the request,
-    /// and the client notices.
+    /// A bit set of the nodes that have a request for the operation, and have not answered it. A
+    /// node that crashes forgets its requests. This decides whose responses reach the client, while
+    /// `pending` in the stage decides whether the operation can count as failed.
     pub(crate) owing: u32,
     answered_by: Option<NodeId>,
 }
@@ -111,7 +118,7 @@ pub enum Stage<R> {
     Open {
         /// The number of requests without a response.
         pending: u8,
-        /// True if any response was `Unknown`.
+        /// True if any response was `Unknown`, or was lost.
         doubtful: bool,
     },
     /// The operation took effect, with this result.
@@ -157,8 +164,11 @@ impl<R> OpProgress<R> {
     }
 
     /// Returns whether a response from this node reaches the client. As on a server, the node must
-    /// have received the request since its start, and not answered it yet. One bit cannot track
-    /// that for several requests at once, so all responses to retries count.
+    /// have received the request since its start, and not answered it yet.
+    ///
+    /// With retries, a node can have several requests for one operation. Its one bit in `owing` is
+    /// cleared by the first response, which would hide the others. So if the operation may be
+    /// retried, every response reaches the client.
     pub(crate) fn is_heard_from(&self, node: NodeId, may_retry: bool) -> bool {
         self.is_owed_by(node) || may_retry
     }
@@ -214,13 +224,16 @@ impl<R: Clone, O: Specification> History<R, O> {
             return (order.invoked[index], order.completed[index]);
         }
 
-        // Completions have an order, so the operations completed before one invocation are a subset
-        // of those before a later one. This operation completed just before the first invocation
-        // that knows of it. Invocations get even times, so that completions fit between them.
+        // A short history has only the sets `before`, so derive times from them. The set of a later
+        // invocation includes that of an earlier one, so their sizes order the invocations. Double
+        // the sizes, to leave odd times for the completions. An operation completes just before the
+        // first invocation that has it in `before`. For example, if b has {a} and c has {a, b}:
+        //
+        //   a: from 0 to 1    b: from 2 to 3    c: from 4 to u32::MAX
         let invoked = |progress: &OpProgress<R>| 2 * progress.before.count_ones();
-        let knows = |other: &&OpProgress<R>| other.before & (1 << index) != 0;
-        let first = self.operations.iter().filter(knows).map(invoked).min();
-        let completed = first.map_or(u32::MAX, |first| first - 1);
+        let follows = |other: &&OpProgress<R>| other.before & (1 << index) != 0;
+        let next_invocation = self.operations.iter().filter(follows).map(invoked).min();
+        let completed = next_invocation.map_or(u32::MAX, |time| time - 1);
         (invoked(&self.operations[index]), completed)
     }
 
@@ -280,8 +293,8 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
-    /// Records a response, whose meaning to the checked object is `returned`. Returns whether the
-    /// history's meaning changed.
+    /// Records a response. `returned` translates a result for the checked object. Returns true if
+    /// the operation has just succeeded or failed, so that the history must be checked again.
     pub(crate) fn answer(
         &mut self,
         index: usize,

@@ -4,8 +4,11 @@
 //! ([`Shared`]) to components that millions of states share. A system reads it through the methods
 //! of [`Cluster`], with its own types.
 //!
-//! A search skips steps and states that differ only in parts that no property reads. To learn which
-//! parts those are, these methods call `record_read`.
+//! A search takes *shortcuts*. For example, it never loses a message, because never delivering it
+//! has the same effect on the nodes. That is sound only if no property looks at the messages in
+//! flight. So these methods report the part of the state that they read, with `record_read`. If a
+//! property reads a part that a shortcut affects, the search restarts without that shortcut. Every
+//! property is assumed to read `halted`, so its methods report nothing.
 //!
 //! A *session* is an ordered connection between two nodes, like TCP. Only some systems have them.
 
@@ -34,7 +37,8 @@ pub struct AnyCluster {
     pub(crate) nodes: SmallVec<[Shared<AnyNode>; 5]>,
     pub(crate) network: Network,
     pub(crate) history: Shared<AnyHistory>,
-    /// The system's own record of past events, which its properties read.
+    /// The system's own record of past events, which only its properties read. TLA+ calls this a
+    /// history variable.
     pub(crate) ghost: Shared<AnyValue>,
     /// The number of events of each kind that the bounds still allow.
     pub(crate) budget: Budget,
@@ -48,15 +52,16 @@ pub struct AnyCluster {
     /// A number that varies the hashes. If a collision hides a state, a search with another salt
     /// finds it. All states of a search have the same salt, so it is not compared.
     pub(crate) salt: u64,
-    /// A bit set of the nodes that the last action touched, with [`GHOST`] if the ghost changed, or
-    /// [`ALL_TOUCHED`] if everything must be judged. Not part of the state: it only saves repeating
-    /// earlier judgements.
+    /// A bit set of the nodes that the last step changed, with [`GHOST`] if the ghost changed, or
+    /// [`ALL_TOUCHED`]. A check of an untouched node need not be repeated. Not part of the state.
     pub(crate) touched: u32,
-    /// Keeps the cache with the shared components alive, in a search with one thread. Not part of
-    /// the state.
+    /// Keeps the tables alive that the `Shared` handles point into, so that they can be freed once
+    /// no state needs them. `None` in a search with several threads, which would contend for the
+    /// reference count. Not part of the state.
     pub(crate) tables: Option<Arc<dyn Send + Sync>>,
 }
 
+/// The value of `touched` if everything must be checked.
 pub(crate) const ALL_TOUCHED: u32 = u32::MAX;
 /// The bit in `touched` for a changed ghost.
 pub(crate) const GHOST: u32 = 1 << 31;
@@ -81,7 +86,7 @@ impl AnyCluster {
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
         // With `--crashes any` or `--duplicates any`, the search does not count those events.
-        // `COUNTS` records that a property needs the count, so that such a search can fail.
+        // A property would get a wrong count, so reading `COUNTS` ends such a search with an error.
         record_read(Parts::BUDGETS | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
@@ -114,13 +119,15 @@ impl AnyCluster {
 
     /// Returns whether no client waits, and either all have been answered or there was a fault.
     ///
-    /// A search allows for this result itself when it skips steps, so calling it does not count as
-    /// a read.
+    /// This is the default of `ModelSystem::may_end`, so most searches call it. If its reads
+    /// counted, they would all lose the shortcuts that skip a refused request or an idle crash. So
+    /// `is_stuck` decides instead. It reports a read of the clients' history only if a state would
+    /// be stuck but for a request, which such a skipped step could have used up.
     #[doc(hidden)] // for `Protocol`
     pub fn has_served_clients(&self) -> bool {
-        let judge = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
-        // Discard the reads that these calls record.
-        track_reads(judge).0
+        let evaluate = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
+        let (has_served, _discarded_reads) = track_reads(evaluate);
+        has_served
     }
 
     /// Returns whether any operation has a result.
@@ -182,7 +189,7 @@ impl AnyCluster {
         self.touched & (1 << node.0) != 0
     }
 
-    /// Returns whether the last action changed this node or the ghost.
+    /// Returns whether the last step changed this node or the ghost.
     pub(crate) fn needs_check(&self, node: NodeId) -> bool {
         self.touched & GHOST != 0 || self.is_touched(node)
     }
@@ -264,9 +271,9 @@ impl<S: ModelSystem> Cluster<S> {
         Cluster { state, system }
     }
 
-    /// A node's state machine, unless some of its outputs are still waiting for its disk. Nobody
-    /// has seen such a state, and a crash could undo it, so it may contradict the other nodes
-    /// without harm.
+    /// A node's state machine, or `None` while some of its outputs wait for its disk. The node has
+    /// not *shown* such a state to anyone, and a crash could undo it. So the state may contradict
+    /// the other nodes in a correct protocol, and an invariant must not see it.
     pub fn shown(&self, node: NodeId) -> Option<&S::Machine> {
         record_read(Parts::MACHINES);
         self.node(node).typed().shown()
@@ -305,7 +312,7 @@ impl<S: ModelSystem> Cluster<S> {
     /// Every message in flight. Where links may duplicate messages, equal messages are listed once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
         // With `--duplicates any`, a delivered message stays in flight. This list would then be
-        // wrong, so `COUNTS` makes such a search fail.
+        // wrong, so reading `COUNTS` ends such a search with an error.
         record_read(Parts::MESSAGES | Parts::COUNTS);
         // Reliable links never duplicate a message, so each copy was really sent.
         let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();

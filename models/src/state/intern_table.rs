@@ -1,7 +1,11 @@
-//! Interned values, and caches of computed results.
+//! Three hash tables that the threads of a search share. Each is split into shards with a lock
+//! each.
 //!
-//! Tables and caches are read millions of times a second but written only thousands of times in
-//! total. So each thread has its own *front* cache, backed by shared shards with a lock each.
+//! - `InternTable` stores the components of states, such as nodes and messages. Millions of states
+//!   have the same few components, so a state holds only handles (`Shared`).
+//! - `MemoTable` caches computed results. It is read millions of times a second, but written only
+//!   thousands of times in total. So each thread has its own *front* cache, which needs no lock.
+//! - `ShardedMap` holds results by the hash of a state, such as whether the state can recover.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -17,7 +21,7 @@ use crate::checking::panics::try_format;
 use crate::state::shared::{Shared, SharedEntry, content_hash};
 use crate::state::size::content_size;
 
-/// The number of bytes that even an empty value counts as.
+/// The overhead that `InternTable::bytes` counts for each value, on top of its content.
 const ENTRY_BYTES: u64 = 64;
 
 /// The number of shards: enough that two threads rarely need the same one.
@@ -26,11 +30,13 @@ const SHARDS: usize = 64;
 /// The size at which a front cache is emptied. Its entries remain in the shards.
 const FRONT_MAX: usize = 1 << 20;
 
-/// Stores each distinct value once, with a unique hash and number.
+/// Stores each distinct value once. Each value gets a hash that no other value has, and a serial
+/// number, which identifies it in fewer bytes.
 pub(crate) struct InternTable<T: 'static> {
+    /// A number that varies all hashes.
     salt: u64,
     shards: Vec<Mutex<InternShard<T>>>,
-    next: AtomicU32,
+    next_number: AtomicU32,
     bytes: AtomicU64,
     has_partial_hash: AtomicBool,
 }
@@ -42,7 +48,7 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         InternTable {
             salt,
             shards: new_shards(),
-            next: AtomicU32::new(0),
+            next_number: AtomicU32::new(0),
             bytes: AtomicU64::new(0),
             has_partial_hash: AtomicBool::new(false),
         }
@@ -78,7 +84,7 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
             None => {}
         }
 
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let bytes = ENTRY_BYTES + content_size(&value) as u64;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
 
@@ -87,12 +93,15 @@ impl<T: Hash + Eq + Clone + Debug> InternTable<T> {
         Ok(Shared::interned(entry))
     }
 
-    /// Returns whether two different values had the same hash. Their final hashes then depend on
-    /// which came first.
+    /// Returns whether two different values had the same hash, as happens if `Hash` covers only a
+    /// part of a value. Their final hashes then depend on which came first. So a checkpoint, which
+    /// knows states only by their hashes, could not be resumed.
     pub(crate) fn has_partial_hash(&self) -> bool {
         self.has_partial_hash.load(Ordering::Relaxed)
     }
 
+    /// Frees all values. Dropping the table does not, because handles may outlive it.
+    ///
     /// # Safety
     ///
     /// No value of this table may be read again.

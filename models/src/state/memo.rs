@@ -14,10 +14,13 @@
 //! | the next *ghost*, the system's own record of past events | the ghost and the reaction |
 //! | the clients' next history | the history, the request and the reaction |
 //!
-//! These keys are exact. They are kept small, because there are tens of thousands, while a state
-//! takes a dozen bytes. A key may also be stored twice: in a shared table, and in a thread's cache
-//! in front of it. A [`FactCache`] keeps only recent results that are true or false, by a hash of
-//! such numbers.
+//! Equal numbers mean equal values, so these tables never return a wrong result. Their keys are
+//! kept small to save memory: a search has tens of thousands of them, and each may be stored twice,
+//! in a shared table and in a thread's cache in front of it. A whole state, for comparison, takes
+//! only a dozen bytes.
+//!
+//! A [`FactCache`] is a faster cache for recent results that are true or false. It identifies them
+//! by a hash of such numbers, and so relies on hashes not colliding, as the search itself does.
 //!
 //! A counterexample is replayed without this cache before it is reported.
 
@@ -51,31 +54,34 @@ pub(crate) enum AnyReaction {
         changed: bool,
         /// True if durable state changed, even temporarily.
         wrote: bool,
-        /// The outputs that leave the node, in order. If several disk writes completed, the list
-        /// begins with the states of the disk in between.
+        /// The outputs that leave the node, in order. If several disk writes completed in this
+        /// step, the list begins with the states that the disk passed through, because the ghost
+        /// must see each of them.
         outputs: Box<[AnyOutput]>,
         /// True if the outputs include a response to a client.
         answers: bool,
         /// True if the outputs include the violation of a *rule*, a property of a single step.
         breaks_rule: bool,
     },
+    /// The system's code panicked, with this message.
     Panic(String),
 }
 
-/// A node and an event, packed into one number because every step compares and hashes keys.
+/// A node's state and an input, packed into one number because every step compares and hashes keys.
+/// The upper 32 bits are the number of the state, and the lower 32 encode the input.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ReactionKey(u64);
 
 impl ReactionKey {
     /// Packs a node and its input. The node, and a message if any, must be interned.
     pub(crate) fn of(id: NodeId, node: &Shared<AnyNode>, input: AnyInput<'_>) -> Self {
-        // A message is its number with the top bit set. Any other input is a kind, the node and two
-        // bytes.
+        // A message is encoded as its number with the top bit set. Any other input has four bytes:
+        // its kind, the node's id, and up to two arguments.
         const MESSAGE: u32 = 1 << 31;
         let pack = |kind: u32, one: u8, other: u8| {
             kind << 24 | u32::from(id.0) << 16 | u32::from(one) << 8 | u32::from(other)
         };
-        let event = match input {
+        let input_bits = match input {
             AnyInput::Message(envelope) => {
                 let number = envelope.number();
                 assert!(number < MESSAGE, "fewer different messages");
@@ -93,17 +99,17 @@ impl ReactionKey {
             AnyInput::LoseFolder => pack(9, 0, 0),
             AnyInput::Repeat(..) => unreachable!("only simulations repeat operations"),
         };
-        ReactionKey(u64::from(node.number()) << 32 | u64::from(event))
+        ReactionKey(u64::from(node.number()) << 32 | u64::from(input_bits))
     }
 
     /// Returns the key with its bits in another order, for a [`DirectCache`], which takes the slot
-    /// from the lowest bits. A state needs several reactions of one node. With 6 bits of the event
-    /// below the node, they fall into 64 neighbouring slots.
+    /// from the lowest bits. To expand a state, the search looks up the reactions of one node to
+    /// many inputs. This order puts them into 64 neighbouring slots, close together in memory.
     fn by_node(self) -> u64 {
-        let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
-        // From the highest bit: the upper 26 bits of the event, the 32 bits of the node, and the
-        // lowest 6 bits of the event.
-        event >> 6 << 38 | node << 6 | event & 0x3f
+        let (node, input_bits) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
+        // From the highest bit: the upper 26 bits of the input, the 32 bits of the node, and the
+        // lowest 6 bits of the input.
+        input_bits >> 6 << 38 | node << 6 | input_bits & 0x3f
     }
 }
 
@@ -114,18 +120,18 @@ pub(crate) struct NextValue<T: 'static> {
     pub(crate) broken: BoxedViolation,
 }
 
-/// The index of the first event that violated a property, with the violation. Boxed, because it is
-/// rare.
+/// The first violation in a step, if any, with its position: 0 for the change of the node itself,
+/// and n for its nth output. Boxed, because it is rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
-/// A limit on states does not bound the memory if the nodes are large. So the interned values are
-/// charged against that limit too, as one state for each 32 bytes. With its allocations and
-/// remembered steps, a value takes about six times its content, so a million such states take about
-/// 200 MB.
+/// The bytes of interned values that count as one state towards a search's limit on states.
+///
+/// That limit should also bound the memory, but a few states with large nodes can take a lot. So
+/// the search is *charged* further states for its interned values. With its allocations and cached
+/// steps, a value takes about six times its content. So a million charged states take about 200 MB.
 const BYTES_PER_STATE: u64 = 32;
 
-/// The first interned values, as many as count for this number of states, are not charged. Most
-/// searches stay below it.
+/// The number of such states that a search gets without charge. Most searches stay below it.
 const FREE_STATES: u64 = 150_000;
 
 /// The interned values and cached steps that all threads of a search share.
@@ -136,13 +142,15 @@ pub(crate) struct StepCache {
     pub(crate) ghosts: InternTable<AnyValue>,
     /// The interned values that were charged already or are free, as a number of states.
     states_charged: AtomicU64,
+    /// The one entry that all reactions without an effect share.
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
-    numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
-    /// True if the interned values are freed with this cache. States point to them without counting
-    /// references, and the system's code could keep a state. So by default they are leaked.
+    all_reactions: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
+    /// True if the interned values are freed with this cache. By default they are leaked: states
+    /// point to them without counting references, and the system's code could keep a state beyond
+    /// the search. `free_values_on_drop` sets this once that danger is ruled out.
     frees_values: AtomicBool,
-    /// True if each state holds an `Arc` of this cache, which makes it safe to free the values.
+    /// True if each state holds an `Arc` of this cache, which is one way to rule that danger out.
     /// With several threads it is false, because they would contend for the reference count.
     pub(crate) is_kept_by_states: bool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
@@ -152,6 +160,7 @@ pub(crate) struct StepCache {
     pub(crate) dead_messages: FactCache,
     /// For a ghost, the reactions that neither change it nor break a property.
     pub(crate) idle_ghosts: FactCache,
+    /// The second and third rows of the table in the header. `reactions` is the first.
     pub(crate) ghost_steps: MemoTable<GhostKey, NextValue<AnyValue>>,
     pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
     /// For two nodes, the properties of pairs (`Check::Pair`) that hold for them.
@@ -160,13 +169,13 @@ pub(crate) struct StepCache {
     handled: Mutex<BTreeMap<u64, (String, bool)>>,
 }
 
-/// A ghost, a reaction, and whether only one property is judged.
+/// `(number of the ghost, number of the reaction, checks only one property)`.
 ///
-/// The searches that decide a liveness property share this cache. They judge only that property, so
+/// The searches that decide a liveness property share this cache. They check only that property, so
 /// their results lack all other violations, and the main search must not reuse them.
 type GhostKey = (u32, u32, bool);
-/// A history, the requested operation, a reaction, whether its answers are lost, and whether only
-/// one property is judged.
+/// `(number of the history, operation that a client requests in this step, number of the reaction,
+/// its responses are lost, checks only one property)`.
 type HistoryKey = (u32, Option<u8>, u32, bool, bool);
 
 impl StepCache {
@@ -180,7 +189,7 @@ impl StepCache {
             ghosts: InternTable::new(salt),
             states_charged: AtomicU64::new(FREE_STATES),
             no_op,
-            numbered: Mutex::new(vec![no_op]),
+            all_reactions: Mutex::new(vec![no_op]),
             frees_values: AtomicBool::new(false),
             is_kept_by_states: threads == 1,
             reactions: MemoTable::new(threads),
@@ -245,12 +254,11 @@ impl StepCache {
         compute: impl FnOnce() -> AnyReaction,
     ) -> Shared<AnyReaction> {
         let compute = || match compute() {
-            // All reactions without an effect share one entry.
             AnyReaction::NoOp => self.no_op,
             reaction => {
-                let mut numbered = self.numbered.lock();
-                let entry = SharedEntry::leaked(0, numbered.len() as u32, reaction);
-                numbered.push(entry);
+                let mut all_reactions = self.all_reactions.lock();
+                let entry = SharedEntry::leaked(0, all_reactions.len() as u32, reaction);
+                all_reactions.push(entry);
                 entry
             }
         };
@@ -269,7 +277,7 @@ impl Drop for StepCache {
 
         // SAFETY: see `free_values_on_drop`. Dropping a handle does not read an interned value.
         unsafe {
-            for reaction in self.numbered.get_mut().drain(..) {
+            for reaction in self.all_reactions.get_mut().drain(..) {
                 SharedEntry::free(reaction);
             }
             self.nodes.free();
@@ -278,7 +286,8 @@ impl Drop for StepCache {
             self.ghosts.free();
         }
 
-        // The C library keeps freed memory for each thread, so the peaks of all threads would add up.
+        // glibc keeps freed memory in an arena for each thread. Over the searches of a check, the
+        // peaks of all threads would add up. So return the memory after a large search.
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         if self.interned_bytes() / BYTES_PER_STATE > FREE_STATES {
             // SAFETY: it only releases pages that are not in use.

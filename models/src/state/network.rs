@@ -1,32 +1,40 @@
-//! Messages in flight between nodes.
+//! The network in a state of a search: the messages in flight between nodes.
 //!
-//! A state machine with [`Channel::Unordered`] has a *bag*, which is an unordered multiset:
-//! messages overtake each other, and a message that is never delivered counts as lost.
+//! A network has one of two forms, depending on the links that the protocol assumes
+//! ([`tribunal_machine::Assumption`]). A *bag* is a multiset, in which messages overtake each
+//! other. A *lane* is a queue from one node to another.
 //!
-//! A state machine with [`Channel::Fifo`] has a *session* for each pair of nodes, like a TCP
-//! connection. A session has one *lane*, or queue, in each direction. A lane moves through these
-//! states:
+//! | links | form | a message is lost |
+//! |---|---|---|
+//! | lossy ([`Channel::Unordered`]) | bag | if it is never delivered |
+//! | reliable | bag | only by an explicit step, after its sender or receiver has crashed |
+//! | ordered | lanes that are always up | as with reliable links |
+//! | sessions ([`Channel::Fifo`]) | lanes | when its session ends |
 //!
-//! ```text
-//!   Rising --receiver sees up--> Up --break, peer crashes--> Broken
-//!      ^                          |                             |
-//!      |                     own crash                 receiver sees down
-//!      |                          v                             |
-//!      +---both lanes are down--- Down <------------------------+
-//! ```
-//!
-//! A broken lane still delivers its messages until the receiver learns of the break, so any suffix
-//! of the sent messages may be lost. A node sends from the time it learns that a session is up
-//! until it learns that it is over, and messages sent after the break are lost. A crash breaks all
-//! sessions of a node, and the restarted node knows nothing of them. A new session rises once both
-//! ends know that the old one is over.
-//!
-//! Reliable links ([`tribunal_machine::Assumption`]) are a bag too, and ordered links are lanes
-//! that are always up. The model never duplicates their messages. It loses a message only by an
-//! explicit step, after the sender or the receiver has crashed.
+//! The model never duplicates a message on reliable or ordered links.
 //!
 //! Actions refer to a message by its *slot*: its index in the bag, or the index of the lane that it
-//! heads.
+//! heads. The network holds *handles* (`Shared`), which are cheap pointers to messages. A handle is
+//! *interned* if it points into a table that has each distinct message once, with its hash.
+//!
+//! # Sessions
+//!
+//! A *session* is like a TCP connection between two nodes, with one lane in each direction. Each
+//! node learns in a step of its own, a *link event*, that the session is up or over. The state of a
+//! lane is the view of its receiver:
+//!
+//! | from | event | to |
+//! |---|---|---|
+//! | `Rising` | the receiver learns that the session is up | `Up` |
+//! | `Up` | the session breaks, or the sender crashes | `Broken` |
+//! | `Rising` | the same; the receiver never knew of the session | `Down` |
+//! | `Broken` | the receiver learns that the session is over | `Down` |
+//! | any | the receiver crashes | `Down` |
+//! | `Down` | the opposite lane is down too, so a new session begins | `Rising` |
+//!
+//! A broken lane still delivers its messages, and loses the rest when it goes down. So any suffix
+//! of the sent messages may be lost. A node sends from the time it learns that a session is up
+//! until it learns that it is over. Messages that it sends after the break are lost.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -129,6 +137,7 @@ pub enum LaneState {
 }
 
 impl Network {
+    /// Creates an empty network, with all lanes up.
     pub(crate) fn new(nodes: u8, links: Links) -> Self {
         match links {
             Links::Lossy | Links::Reliable => Network::Bag(EnvelopeBag::new()),
@@ -178,6 +187,7 @@ impl Network {
         pairs.filter(|pair| pair[0] == pair[1]).map(|pair| &pair[1])
     }
 
+    /// All lanes; none if the network is a bag.
     fn lanes(&self) -> &[Lane] {
         match self {
             Network::Bag(_) => &[],
@@ -199,7 +209,7 @@ impl Network {
             return (head == envelope).then_some(slot);
         };
 
-        // Addresses are cheaper to compare, and most messages are in flight only once.
+        // Look for this very handle first, since pointers are cheaper to compare than contents.
         let same = bag.iter().position(|other| other.same(envelope));
         let slot = same.or_else(|| bag.iter().position(|other| other == envelope));
         slot.map(|slot| slot as u16)
@@ -219,6 +229,7 @@ impl Network {
         !self.lane(from, to).queue.is_empty()
     }
 
+    /// The messages of a bag; none if the network has lanes.
     pub(crate) fn bag(&self) -> &[Shared<AnyEnvelope>] {
         match self {
             Network::Bag(bag) => bag,
@@ -248,7 +259,8 @@ impl Network {
         copy
     }
 
-    /// Returns a copy of the network with its nodes renamed by `name` and its messages by `image`.
+    /// Returns a copy of the network with the nodes renamed, for the symmetry reduction. `name`
+    /// gives the new name of a node, and `image` the message that takes the place of a message.
     pub(crate) fn renamed(
         &self,
         name: impl Fn(NodeId) -> NodeId,
@@ -276,7 +288,8 @@ impl Network {
         lanes.map(move |(slot, lane)| (id(slot / nodes), id(slot % nodes), lane))
     }
 
-    /// The next possible session reports: the node, its peer, and whether the session is up.
+    /// The link events that can happen next. Each has the node that learns of a session, its peer,
+    /// and whether the session is up.
     pub(crate) fn link_events(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
         let lanes = self.lanes().iter().enumerate();
         lanes.filter_map(|(slot, lane)| {
@@ -291,7 +304,7 @@ impl Network {
         })
     }
 
-    /// Returns whether this report is among [`Network::link_events`].
+    /// Returns whether this event is among [`Network::link_events`].
     pub(crate) fn has_link_event(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
         let expected = if up {
             LaneState::Rising
@@ -301,6 +314,7 @@ impl Network {
         !self.is_bag() && node != peer && self.lane(peer, node).state == expected
     }
 
+    /// The pairs of nodes that have a live session, each pair once.
     pub(crate) fn breakable(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
         self.pairs().filter(|(a, b)| self.can_break(*a, *b))
     }
@@ -312,6 +326,7 @@ impl Network {
         !self.is_bag() && a < b && alive(self.lane(a, b).state) && alive(self.lane(b, a).state)
     }
 
+    /// The message in a slot. Panics if there is none.
     pub(crate) fn at(&self, slot: u16) -> &Shared<AnyEnvelope> {
         match self {
             Network::Bag(bag) => &bag[usize::from(slot)],
@@ -332,6 +347,7 @@ impl Network {
         }
     }
 
+    /// Puts a message in flight, or loses it if its sender has no live session with the receiver.
     pub(crate) fn send(&mut self, envelope: Shared<AnyEnvelope>) {
         if !self.accepts(envelope.from, envelope.to) {
             return;
@@ -354,13 +370,15 @@ impl Network {
         }
     }
 
-    /// Returns a copy of the network without the slots in the bit set `gone`.
+    /// Returns a copy of the network without the slots in the bit set `gone`. This can only remove
+    /// messages from the first 64 slots.
     pub(crate) fn without(&self, gone: u64) -> Self {
         let mut network = self.clone();
         set_bits_descending(gone).for_each(|slot| network.take(slot));
         network
     }
 
+    /// Removes the message in a slot, when it is delivered or lost.
     pub(crate) fn take(&mut self, slot: u16) {
         let slot = usize::from(slot);
         match self {
@@ -369,22 +387,23 @@ impl Network {
         };
     }
 
+    /// Loses all messages of a lane. Does nothing to a bag.
     pub(crate) fn clear_lane(&mut self, slot: u16) {
         if let Network::Lanes { lanes, .. } = self {
             lanes[usize::from(slot)].queue.clear();
         }
     }
 
-    /// Removes the messages of a bag for which `dead` is true. Lanes stay as they are.
-    pub(crate) fn remove_if(&mut self, dead: impl Fn(&Shared<AnyEnvelope>) -> bool) {
+    /// Removes the messages of a bag for which `is_unwanted` is true. Lanes stay as they are.
+    pub(crate) fn remove_if(&mut self, is_unwanted: impl Fn(&Shared<AnyEnvelope>) -> bool) {
         if let Network::Bag(bag) = self
-            && bag.iter().any(&dead)
+            && bag.iter().any(&is_unwanted)
         {
-            bag.retain(|envelope| !dead(envelope));
+            bag.retain(|envelope| !is_unwanted(envelope));
         }
     }
 
-    /// Removes all messages to a node.
+    /// Removes all messages to a node that has stopped for good, from a bag or from lanes.
     pub(crate) fn lose_all_to(&mut self, node: NodeId) {
         self.remove_if(|envelope| envelope.to == node);
         if let Network::Lanes { nodes, .. } = *self {
@@ -394,20 +413,21 @@ impl Network {
         }
     }
 
-    /// Postpones the report to `node` that its first session with `peer` is up. A later step
-    /// delivers it.
+    /// Leaves it to a later link event to tell `node` that its first session with `peer` is up.
+    /// Usually a node learns that at its start. But a node whose start makes a nondeterministic
+    /// choice takes no input until the search has picked a case.
     pub(crate) fn put_off_report(&mut self, node: NodeId, peer: NodeId) {
         self.lane_mut(peer, node).state = LaneState::Rising;
     }
 
-    /// Empties a bag. Sessions only lose messages by breaking.
+    /// Empties a bag. Lanes stay as they are, since sessions only lose messages by breaking.
     pub(crate) fn lose_all(&mut self) {
         if let Network::Bag(bag) = self {
             bag.clear();
         }
     }
 
-    /// Records that `node` has learnt that its session with `peer` is up, or that it is over.
+    /// Performs a link event: `node` learns that its session with `peer` is up, or that it is over.
     pub(crate) fn notify(&mut self, node: NodeId, peer: NodeId, up: bool) {
         let lane = self.lane_mut(peer, node);
         if up {
@@ -545,7 +565,7 @@ mod tests {
         }))
     }
 
-    fn tellable(network: &Network) -> Vec<(NodeId, NodeId, bool)> {
+    fn link_events_of(network: &Network) -> Vec<(NodeId, NodeId, bool)> {
         network.link_events().collect()
     }
 
@@ -559,11 +579,11 @@ mod tests {
         assert_eq!(network.len(), 2, "what is sent after the break is lost");
         let (slot, ..) = network.deliverable().next().expect("a message");
         network.take(slot);
-        assert_eq!(tellable(&network), [(B, A, false), (A, B, false)]);
+        assert_eq!(link_events_of(&network), [(B, A, false), (A, B, false)]);
         network.notify(B, A, false);
         assert!(network.is_empty(), "what did not arrive is lost");
         network.notify(A, B, false);
-        assert_eq!(tellable(&network), [(B, A, true), (A, B, true)]);
+        assert_eq!(link_events_of(&network), [(B, A, true), (A, B, true)]);
     }
 
     #[test]
@@ -571,7 +591,7 @@ mod tests {
         let mut network = Network::new(2, Assumptions::of::<TwoPhase>().links);
         network.crash(A);
         assert_eq!(
-            tellable(&network),
+            link_events_of(&network),
             [(B, A, false)],
             "a new incarnation hears of no old end"
         );

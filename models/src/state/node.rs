@@ -5,6 +5,9 @@
 //! passes in a [`Stimulus`], such as a message or a crash, and handles the outputs. The
 //! [`Reaction`] depends only on the node, so a search can compute it once and cache it.
 //!
+//! `Node::react_in_place` is the centre of the file. It handles crashes and clock ticks itself. For
+//! all else it uses a `NodeStepper`, which calls the state machine and handles its outputs.
+//!
 //! A *persist* is a request to write records to disk. It is *outstanding* until they are durable.
 //!
 //! # Outputs behind a persist
@@ -30,11 +33,18 @@
 //! 4. the state machine ignores the input `Persisted`, which reports the end of the persist. It may
 //!    only tick the persist off a list of its own ([`Machine::forget_outstanding`]).
 //!
-//! While such a persist is outstanding, nothing can leave the node, because later outputs queue
-//! behind the gated one. So a node that waits for its disk looks like one that received its next
-//! input later, and a crash before the persist looks like a crash before the input. A crash after
-//! the persist but before the messages leave looks like their loss. Answers to clients are not lost
-//! on their way, hence the last part of condition 3.
+//! This hides no behaviour. While such a persist is outstanding, nothing can leave the node,
+//! because later outputs queue behind the gated one. So each skipped state has a twin that the
+//! search still reaches:
+//!
+//! | skipped | looks the same as |
+//! |---|---|
+//! | the node waits for its disk | the node receives the step's input later |
+//! | a crash before the persist | a crash before that input |
+//! | a crash after the persist, before the messages leave | the loss of those messages |
+//!
+//! The last row does not hold for answers to clients, which are not lost on their way. Hence the
+//! last part of condition 3.
 //!
 //! Condition 4 must also hold after any later input, which one step cannot show. So a check uses
 //! this reduction only for a user's protocol that has no handler for `Persisted` (`on_saved`), and
@@ -44,10 +54,10 @@
 //! # What invariants may see
 //!
 //! A state machine's memory runs ahead of its disk: it may hold a decision that no other node has
-//! heard of, and that a crash will undo. Invariants and hooks therefore see the state machine
-//! ([`Node::shown`]) only while no output is waiting. By then its conclusions have left the node,
-//! or it had none to send. If a crash erases a state before it is shown, no other node or client
-//! has observed that state.
+//! heard of, and that a crash will undo. Invariants and other observers therefore see the state
+//! machine ([`Node::shown`]) only while no output is waiting. By then its conclusions have left the
+//! node, or it had none to send. If a crash erases a state before it is shown, no other node or
+//! client has observed that state.
 //!
 //! # Crashes
 //!
@@ -98,6 +108,7 @@ pub struct Node<M: Machine> {
     held: Vec<GatedOutput<M>>,
     timers: Set<M::Timer>,
     clock: Clock,
+    /// The call that waits for a free choice, if there is one.
     undecided: Option<Box<UndecidedCall<M>>>,
     /// True if the node has ever crashed. Only recorded with reliable links, whose guarantees end
     /// with a node's crash.
@@ -130,7 +141,7 @@ struct UndecidedCall<M: Machine> {
     choice: OpenChoice,
 }
 
-/// An event at a node, including those that [`Stimulus`] has no variant for.
+/// Any event at a node: a public [`Stimulus`], or one of two that only this crate uses.
 #[derive(Clone, Debug)]
 pub(crate) enum Cause<M: Machine> {
     Stimulus(Stimulus<M>),
@@ -223,7 +234,7 @@ pub struct Reaction<M: Machine> {
 pub(crate) struct NodeEffects<M: Machine> {
     /// True if the durable state has changed.
     pub(crate) wrote: bool,
-    /// The states that the disk passed through.
+    /// The states that the disk passed through between its old and its new state.
     pub(crate) passed: Vec<Shared<M::Durable>>,
     /// The outputs that left the node.
     pub(crate) left: Vec<Departure<M>>,
@@ -405,18 +416,20 @@ impl<M: Machine> Node<M> {
         effects.into_reaction(node)
     }
 
-    /// Reacts to an event, and records the results in `effects`, which must be empty. `copy` is a
-    /// copy of the state machine, if the caller already has one.
+    /// Reacts to an event, and records the results in `effects`, which must be empty.
+    ///
+    /// A step may need the state machine as it was before, to undo a call or to record a change. A
+    /// caller that has such a copy passes it as `machine_before`, which saves a clone.
     pub(crate) fn react_in_place(
         &mut self,
         cause: Cause<M>,
-        copy: Option<&M>,
+        machine_before: Option<&M>,
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) {
         let stimulus = match cause {
             Cause::Stimulus(stimulus) => stimulus,
-            Cause::Choice(case) => return self.decide(case, copy, host, effects),
+            Cause::Choice(case) => return self.decide(case, machine_before, host, effects),
             Cause::FolderLoss => return self.lose_folder(host, effects),
         };
         match stimulus {
@@ -428,10 +441,10 @@ impl<M: Machine> Node<M> {
                     Input::Link { peer, .. } => self.forget_held(*peer),
                     _ => {}
                 }
-                NodeStepper::new(self, copy, host, effects).step(input, Vec::new());
+                NodeStepper::new(self, machine_before, host, effects).step(input, Vec::new());
             }
             Stimulus::Complete(count) => {
-                NodeStepper::new(self, copy, host, effects).complete(count);
+                NodeStepper::new(self, machine_before, host, effects).complete(count);
             }
             Stimulus::Crash(kept) => self.crash(kept, Disk::Intact, host, effects),
             Stimulus::Damage(kept) => self.crash(kept, Disk::Damaged, host, effects),
@@ -443,21 +456,29 @@ impl<M: Machine> Node<M> {
     fn decide(
         &mut self,
         case: u8,
-        copy: Option<&M>,
+        machine_before: Option<&M>,
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) {
         let call = self.undecided.take().expect("an undecided node");
-        let mut given = call.choice.earlier;
-        given.push(case);
+        let mut chosen_cases = call.choice.earlier;
+        chosen_cases.push(case);
 
         match call.input {
-            Some(input) => NodeStepper::new(self, copy, host, effects).step(input, given),
+            Some(input) => {
+                NodeStepper::new(self, machine_before, host, effects).step(input, chosen_cases)
+            }
             None => {
                 // The undecided call was a start, so the recovery runs again.
                 *self = Node {
                     has_crashed: self.has_crashed,
-                    ..Self::recovered(self.durable.clone(), self.clock, given, host, effects)
+                    ..Self::recovered(
+                        self.durable.clone(),
+                        self.clock,
+                        chosen_cases,
+                        host,
+                        effects,
+                    )
                 };
             }
         }
@@ -485,28 +506,30 @@ impl<M: Machine> Node<M> {
         let durable = decoded.map_or(durable, Shared::from);
         effects.passed.append(&mut passed);
         *self = Self::recovered(durable, self.clock, Vec::new(), host, effects);
+        // With other links, the flag stays false, so that it does not tell equal states apart.
         self.has_crashed = Assumptions::of::<M>().links.are_reliable();
     }
 
+    /// Crashes the node, and starts it again with an empty disk.
     fn lose_folder(&mut self, host: Host<'_, M>, effects: &mut NodeEffects<M>) {
         self.durable = M::Durable::default().into();
         self.crash(0, Disk::Intact, host, effects);
         effects.wrote = true;
     }
 
-    /// Builds a node by recovering from `durable`. `given` holds the answers to the recovery's
-    /// first choices.
+    /// Builds a node by recovering from `durable`. `chosen_cases` holds the answers to the
+    /// recovery's first choices.
     fn recovered(
         durable: Shared<M::Durable>,
         clock: Clock,
-        given: Vec<u8>,
+        chosen_cases: Vec<u8>,
         host: Host<'_, M>,
         effects: &mut NodeEffects<M>,
     ) -> Self {
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
         let config = host.config;
         let recover = || M::recover(Context { config, clock }, &durable, &mut outputs);
-        let (machine, open) = with_choices::<M, _>(given, recover);
+        let (machine, open) = with_choices::<M, _>(chosen_cases, recover);
 
         let mut node = Node {
             machine,
@@ -533,17 +556,17 @@ impl<M: Machine> Node<M> {
     }
 }
 
-/// Runs `call` with `given` as the answers to its first choices. Also returns the first choice that
-/// had no answer.
+/// Runs `call` with `chosen_cases` as the answers to its first choices. Also returns the first
+/// choice that had no answer.
 #[inline]
 fn with_choices<M: Machine, T>(
-    given: Vec<u8>,
+    chosen_cases: Vec<u8>,
     call: impl FnOnce() -> T,
 ) -> (T, Option<OpenChoice>) {
     if !M::MAY_CHOOSE {
         return (call(), None);
     }
-    let mut choices = Choices::given(given);
+    let mut choices = Choices::given(chosen_cases);
     (choices.during(call), choices.into_open())
 }
 
@@ -553,8 +576,8 @@ fn apply_persists<M: Machine>(
     persists: &[Vec<M::Record>],
     passed: &mut Vec<Shared<M::Durable>>,
 ) {
-    for (place, records) in persists.iter().enumerate() {
-        if place > 0 {
+    for (index, records) in persists.iter().enumerate() {
+        if index > 0 {
             passed.push(durable.clone());
         }
         let next = durable.make_mut();
@@ -567,8 +590,9 @@ fn apply_persists<M: Machine>(
 /// Calls a node's state machine, and handles its outputs as a host would.
 struct NodeStepper<'a, M: Machine> {
     node: &'a mut Node<M>,
-    /// The caller's copy of the state machine. It is valid only for the first call.
-    copy: Option<&'a M>,
+    /// The caller's copy of the state machine, if it has one. The first call of `step` takes it,
+    /// because the copy is out of date after that.
+    machine_before: Option<&'a M>,
     host: Host<'a, M>,
     effects: &'a mut NodeEffects<M>,
 }
@@ -576,13 +600,13 @@ struct NodeStepper<'a, M: Machine> {
 impl<'a, M: Machine> NodeStepper<'a, M> {
     fn new(
         node: &'a mut Node<M>,
-        copy: Option<&'a M>,
+        machine_before: Option<&'a M>,
         host: Host<'a, M>,
         effects: &'a mut NodeEffects<M>,
     ) -> Self {
         NodeStepper {
             node,
-            copy,
+            machine_before,
             host,
             effects,
         }
@@ -593,19 +617,19 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         Context { config, clock }
     }
 
-    /// Passes an input to the state machine, and handles its outputs. `given` holds the answers to
-    /// the call's first choices.
-    fn step(&mut self, input: Input<M>, given: Vec<u8>) {
+    /// Passes an input to the state machine, and handles its outputs. `chosen_cases` holds the
+    /// answers to the call's first choices.
+    fn step(&mut self, input: Input<M>, chosen_cases: Vec<u8>) {
         // The old state machine is needed to undo a call at an open choice, and for `changes`.
         let needs_copy = M::MAY_CHOOSE || self.effects.changes.is_some();
-        let lent = self.copy.take();
-        let own = (needs_copy && lent.is_none()).then(|| self.node.machine.clone());
-        let before = lent.or(own.as_ref());
+        let callers_copy = self.machine_before.take();
+        let own_copy = (needs_copy && callers_copy.is_none()).then(|| self.node.machine.clone());
+        let before = callers_copy.or(own_copy.as_ref());
         let kept_input = M::MAY_CHOOSE.then(|| input.clone());
 
         let (context, mut outputs) = (self.context(), Outputs::limited_to(OUTPUTS_MAX));
         let step = || self.node.machine.step(context, input, &mut outputs);
-        let ((), open) = with_choices::<M, _>(given, step);
+        let ((), open) = with_choices::<M, _>(chosen_cases, step);
         // The call reached an open choice: undo it, and leave the node undecided.
         if let (Some(choice), Some(before)) = (open, before) {
             let input = kept_input;
@@ -622,6 +646,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         self.handle_outputs(outputs.take());
     }
 
+    /// Handles the outputs of one call, and completes the persists that need no separate action.
     fn handle_outputs(&mut self, outputs: Vec<Output<M>>) {
         let is_atomic = self.host.granularity == Granularity::Atomic;
         let at_once = !is_atomic && self.may_complete_at_once(&outputs);
@@ -714,16 +739,16 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         if !matches!(visible.next(), Some(Output::Persist(_))) {
             return false;
         }
-        // Conditions 3 and 4: some message is sent, all messages are gated, and `Persisted` is
-        // trivial.
-        let gated = |output: &Output<M>| match output {
+        // Condition 3: some message is sent, and the other outputs are gated messages or further
+        // persists. Condition 4 is `is_persisted_trivial`.
+        let is_gated_or_persist = |output: &Output<M>| match output {
             Output::Send { gate, .. } => *gate == Gate::Durable,
             other => matches!(other, Output::Persist(_)),
         };
         let sends = outputs
             .iter()
             .any(|output| matches!(output, Output::Send { .. }));
-        sends && visible.all(gated) && self.is_persisted_trivial()
+        sends && visible.all(is_gated_or_persist) && self.is_persisted_trivial()
     }
 
     /// Returns whether handling `Persisted` would do no more than `forget_outstanding`.
@@ -777,11 +802,12 @@ mod tests {
     /// that were reported to it.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     struct Script {
-        told: usize,
-        counts: bool,
+        persists_reported: usize,
+        counts_persists: bool,
     }
 
-    /// The outputs that a request makes the state machine emit.
+    /// The outputs that a request makes the state machine emit. Each has one of the kinds below,
+    /// and a flag that is true for `Gate::Now` and false for `Gate::Durable`.
     type Asked = Vec<(u8, bool)>;
     const PERSIST: u8 = 0;
     const SEND: u8 = 1;
@@ -806,24 +832,27 @@ mod tests {
         }
 
         fn recover(context: Context<'_, Self>, _: &Vec<usize>, _: &mut Outputs<Self>) -> Self {
-            let counts = *context.config;
-            Script { told: 0, counts }
+            let counts_persists = *context.config;
+            Script {
+                persists_reported: 0,
+                counts_persists,
+            }
         }
 
         fn step(&mut self, _: Context<'_, Self>, input: Input<Self>, out: &mut Outputs<Self>) {
             match input {
                 Input::Request { request, .. } => {
-                    for (place, (kind, now)) in request.into_iter().enumerate() {
+                    for (index, (kind, now)) in request.into_iter().enumerate() {
                         let gate = if now { Gate::Now } else { Gate::Durable };
                         match kind {
-                            PERSIST => out.persist(vec![place]),
-                            SEND => out.send_gated(PEER, place, gate),
+                            PERSIST => out.persist(vec![index]),
+                            SEND => out.send_gated(PEER, index, gate),
                             ANSWER => out.answer(ID, Outcome::Ok(()), gate),
                             _ => out.set_timer((), Span::Retry),
                         }
                     }
                 }
-                Input::Persisted(count) if self.counts => self.told += count,
+                Input::Persisted(count) if self.counts_persists => self.persists_reported += count,
                 _ => {}
             }
         }
@@ -833,9 +862,9 @@ mod tests {
         }
     }
 
-    fn host(granularity: Granularity, counts: &bool) -> Host<'_, Script> {
+    fn host(granularity: Granularity, counts_persists: &bool) -> Host<'_, Script> {
         Host {
-            config: counts,
+            config: counts_persists,
             granularity,
             reductions: Reductions::ALL,
         }
@@ -854,11 +883,11 @@ mod tests {
 
     /// The messages that left, each as its position among the outputs of its step.
     fn sent(reaction: &Reaction<Script>) -> Vec<usize> {
-        let place = |departure: &Departure<Script>| match departure {
+        let index = |departure: &Departure<Script>| match departure {
             Departure::Send { message, .. } => Some(*message),
             Departure::Answer { .. } => None,
         };
-        reaction.left.iter().filter_map(place).collect()
+        reaction.left.iter().filter_map(index).collect()
     }
 
     #[test]
@@ -877,7 +906,10 @@ mod tests {
         let second = first.node.react(&Stimulus::Complete(1), host);
         assert_eq!(sent(&second), [3, 4]);
         assert_eq!(second.node.durable(), &[1]);
-        assert_eq!(second.node.shown().map(|machine| machine.told), Some(1));
+        assert_eq!(
+            second.node.shown().map(|machine| machine.persists_reported),
+            Some(1)
+        );
     }
 
     #[test]
@@ -905,8 +937,8 @@ mod tests {
 
     #[test]
     fn a_persist_completes_at_once_only_where_that_hides_nothing() {
-        let completes = |steps: &[(u8, bool)], counts: bool| {
-            let node = asked(steps, host(Granularity::Staged, &counts)).node;
+        let completes = |steps: &[(u8, bool)], counts_persists: bool| {
+            let node = asked(steps, host(Granularity::Staged, &counts_persists)).node;
             node.outstanding() == 0
         };
         assert!(completes(&[(PERSIST, false), (SEND, false)], false));
@@ -952,6 +984,6 @@ mod tests {
         assert_eq!(reaction.node.durable(), &[0, 2]);
         assert_eq!(reaction.passed, [Shared::from(vec![0])]);
         assert_eq!((reaction.left.len(), reaction.node.outstanding()), (2, 0));
-        assert_eq!(reaction.node.machine().told, 2);
+        assert_eq!(reaction.node.machine().persists_reported, 2);
     }
 }

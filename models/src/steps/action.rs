@@ -72,7 +72,8 @@ pub(crate) enum ModelStep {
         place: u8,
         limit: Limit,
     },
-    /// The node learns that its session with `peer` is up, or else that it is over.
+    /// The node is notified that its session with `peer` has come up, or has ended if `up` is
+    /// false.
     Tell {
         node: NodeId,
         peer: NodeId,
@@ -193,6 +194,7 @@ impl ModelStep {
         })
     }
 
+    /// Returns the kind under which reports count this step.
     pub(crate) fn kind(&self, answer_lost: bool) -> ActionKind {
         match self {
             _ if answer_lost => ActionKind::LoseAnswer,
@@ -214,14 +216,20 @@ impl ModelStep {
             Self::Tick { .. } => ActionKind::Tick,
             Self::Halt { .. } => ActionKind::Halt,
             Self::Stuck => ActionKind::Stuck,
+            // A choice has no kind of its own, and counts as a plain step of a process.
             Self::Choose { .. } => ActionKind::Step,
         }
     }
 
-    /// Returns whether this step is a request whose client learns nothing from `outputs`: they hold
-    /// only a refusal, or an answer that the client no longer needs. If there is no output at all,
-    /// that is so only if the client already has its result. Otherwise it waits from then on, which
-    /// is a change.
+    /// Returns whether this step is a request that leaves its client as it was. `outputs` are those
+    /// of the node that received the request.
+    ///
+    /// | outputs | the client has its result already | the client has no result yet |
+    /// |---|---|---|
+    /// | none | true | false: from now on, it waits for this node |
+    /// | only refusals of this request | true | true |
+    /// | only answers to this request, not all refusals | true | false |
+    /// | anything else | false | false |
     pub(crate) fn client_learns_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let Self::Request { operation, .. } = *self else {
             return false;
@@ -233,16 +241,17 @@ impl ModelStep {
         }
 
         let is_futile = |output: &AnyOutput| {
-            let own = output.answer().filter(|it| it.operation == operation);
-            own.is_some_and(|answer| has_result || answer.refuses)
+            let to_this_request = output.answer().filter(|it| it.operation == operation);
+            to_this_request.is_some_and(|answer| has_result || answer.refuses)
         };
         outputs.iter().all(is_futile)
     }
 
     /// Returns whether this step is a loss that also drops all later messages of its lane.
     ///
-    /// If the later messages arrived, the receiver would see a gap. On an ordered link, that can
-    /// only happen if one of the two nodes has restarted.
+    /// A lane delivers in order and without gaps while both its nodes keep running. So if one
+    /// message is lost, the later ones must be lost too. That guarantee ends once either node has
+    /// restarted, and a single message can then go missing.
     pub(crate) fn loses_rest(&self, state: &AnyCluster) -> bool {
         let Self::Lose { slot } = *self else {
             return false;
@@ -263,6 +272,7 @@ impl ModelStep {
             Self::Crash { node, .. } if has_sessions => network.crash(node),
             Self::Tell { node, peer, up } => network.notify(node, peer, up),
             Self::Break { a, b } => network.cut(a, b),
+            // For its sessions, a node that stops is like one that crashes: they all end.
             Self::Halt { node } if has_sessions => network.crash(node),
             Self::Halt { node } => network.lose_all_to(node),
             _ => {}
@@ -344,8 +354,10 @@ impl Action {
         })
     }
 
-    /// The outputs that left the node, in order. The system must also observe every state of the
-    /// disk. So if several persists completed, the list begins with the states in between.
+    /// The outputs that left the node, in order, such as messages and answers.
+    ///
+    /// One step may complete several persists, and properties must see each state that the disk
+    /// passed through. The list then begins with an `AnyOutput::Durable` for each state in between.
     pub(crate) fn outputs(&self) -> &[AnyOutput] {
         self.outcome().map_or(&[], |outcome| outcome.outputs)
     }
@@ -375,7 +387,8 @@ impl Action {
         )
     }
 
-    /// Returns whether no node notices the action.
+    /// Returns whether no node notices the action: its node ignores it, or it has no node at all,
+    /// like the loss of a message.
     pub(crate) fn is_no_op(&self) -> bool {
         matches!(self.reaction.as_deref(), Some(AnyReaction::NoOp) | None)
     }

@@ -27,7 +27,8 @@ impl AnyCluster {
         let mut network = Network::new(settings.bounds.nodes, links);
         let (mut nodes, mut outputs, mut sent) = (Vec::new(), Vec::new(), Vec::new());
 
-        // As on a server, a message is lost if its sender knows of no session yet.
+        // As on a server, a message is lost if its sender knows of no session yet. `sessions` has
+        // each node with the peers that it was told of.
         let mut sessions = BTreeSet::new();
         let mut add_outputs = |new: Vec<AnyOutput>, sessions: &BTreeSet<(NodeId, NodeId)>| {
             for envelope in new.iter().filter_map(AnyOutput::envelope) {
@@ -40,11 +41,10 @@ impl AnyCluster {
         };
 
         for id in (1..=settings.bounds.nodes).map(NodeId) {
-            // `raw` holds the node and its outputs. A step that changes nothing returns no node,
-            // but a start always returns one.
-            let raw = system.start(id, settings);
-            nodes.push(raw.node.expect("a node that starts is new"));
-            add_outputs(raw.outputs, &sessions);
+            // A reaction has the node's outputs, and its new state if that has changed.
+            let reaction = system.start(id, settings);
+            nodes.push(reaction.node.expect("a node that starts is new"));
+            add_outputs(reaction.outputs, &sessions);
         }
 
         let index = |id: NodeId| usize::from(id.0) - 1;
@@ -60,12 +60,12 @@ impl AnyCluster {
             }
 
             let link_up = AnyInput::Link(peer, true);
-            let raw = system.react((id, &nodes[index(id)]), link_up, settings);
-            if let Some(node) = raw.node {
+            let reaction = system.react((id, &nodes[index(id)]), link_up, settings);
+            if let Some(node) = reaction.node {
                 nodes[index(id)] = node;
             }
             sessions.insert((id, peer));
-            add_outputs(raw.outputs, &sessions);
+            add_outputs(reaction.outputs, &sessions);
         }
 
         // The reduction `dead` leaves out messages that can no longer affect their receiver.

@@ -1,11 +1,16 @@
 //! Lists the actions that a search can take in a state, and decides whether the cluster is stuck.
 //!
-//! Each `offer_*` function adds the actions of one kind. It leaves an action out for two reasons:
+//! `list_enabled` is the entry point, and `enabled_cached` a faster form of it. They call one
+//! `offer_*` function for each kind of action: deliveries, requests, disk writes, timeouts, crashes
+//! and so on. Such a function leaves a possible action out for three reasons:
 //!
 //! - The state has no *budget* for it. A budget is what remains of a bound, such as the number of
 //!   crashes. The bound is then marked as *hit*, so that the report can say that raising it would
 //!   lead to more states.
-//! - A *shortcut* skips it, because it changes nothing that a property could notice.
+//! - Its messages would exceed `--in-flight` (`offer`). That bound is then hit too.
+//! - A *shortcut* skips it, because it changes nothing that a property could notice. The search
+//!   tracks which parts of a state the properties read. If one reads a part that a shortcut
+//!   affects, `note_read` ends the search, which restarts without that shortcut.
 //!
 //! The same pass notes the state's *prospects*: the ways in which it could still make progress. The
 //! cluster is *stuck* if it has work left, but no prospect that it can rely on (`is_stuck`). It
@@ -40,11 +45,12 @@ struct ActionSink<'a> {
     actions: &'a mut Vec<Action>,
     prospects: Prospects,
     /// True if some action was left out because the network had no room for its messages.
-    full: bool,
+    is_network_full: bool,
 }
 
-/// The ways in which a state can make progress without faults, or could with a larger budget. Only
-/// steps with an effect count, so the result is the same with every reduction.
+/// The ways in which a state can make progress without faults, or could with a larger budget. A
+/// step without an effect is no prospect. Shortcuts skip such steps, and must not change whether a
+/// state is stuck.
 #[derive(Clone, Copy, Default)]
 struct Prospects {
     /// True if the nodes can take a step by themselves, such as a timeout.
@@ -69,7 +75,7 @@ impl<'a> ActionSink<'a> {
         ActionSink {
             actions,
             prospects: Prospects::default(),
-            full: false,
+            is_network_full: false,
         }
     }
 }
@@ -132,14 +138,16 @@ impl AnyModel {
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
         let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
-        // Losses depend on the network, so a shortcut must skip them. `are_nodes_alike` restricts
-        // the timeouts, and depends on the network too.
+        // The actions that lose a message depend on the network, so caching needs the shortcut that
+        // leaves them out. While `are_nodes_alike`, only n1 gets timeouts, and that condition
+        // depends on the network too.
         has_free_messages
             && self.uses(Shortcut::Losses)
             && !self.are_nodes_alike(state)
             && self.undecided_node(state).is_none()
     }
 
+    /// Offers all actions other than the deliveries and losses of messages.
     fn offer_local(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         self.offer_requests(state, offers);
         self.offer_administration(state, offers);
@@ -183,8 +191,8 @@ impl AnyModel {
 
         // If no client has planned an operation, the cluster may stay in its first state.
         let is_idle = || self.plan.is_empty() && *state == self.start;
-        // If `may_end` reads a part of the state that a shortcut affects, a skipped state could get
-        // another answer. `note_read` then ends the search, which restarts without that shortcut.
+        // Track the reads of `may_end` like those of a property, because it could give another
+        // answer in a state that a shortcut has skipped.
         let (may_end, read) = track_reads(|| self.system.may_end(state));
         self.note_read(read);
         if may_end || is_idle() {
@@ -192,16 +200,18 @@ impl AnyModel {
         }
 
         if prospects.by_request {
-            // Only that request saves the cluster. On another path, it may have been refused
-            // earlier, or lost in a crash, and the cluster would be stuck here. Shortcuts skip such
-            // paths, so turn them off by counting the clients' history as read.
+            // Only a request that a client has yet to send keeps the cluster from being stuck. On
+            // another path, that request was sent earlier, and refused or lost in a crash. The
+            // nodes are the same there, but stuck. Some shortcuts skip such paths, so turn those
+            // off, by reporting that this decision has read the clients' history.
             self.note_read(Parts::CLIENTS);
             return false;
         }
 
         // Any message may be lost, so no client may depend on its arrival.
-        let has_clients = is_awaited || state.ops().iter().any(|it| it.stage == Stage::Planned);
-        let is_saved_by_message = prospects.by_message && !has_clients;
+        let is_needed_by_client =
+            is_awaited || state.ops().iter().any(|it| it.stage == Stage::Planned);
+        let is_saved_by_message = prospects.by_message && !is_needed_by_client;
         // A set keeps delivered messages, so it cannot show whether a message is really left. The
         // search then fails, and asks for a number in place of `--duplicates any`.
         if is_saved_by_message && self.is_network_set {
@@ -213,15 +223,16 @@ impl AnyModel {
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         let is_lossy = self.links == Links::Lossy;
-        // Under a timing assumption, the clock waits for a message, so leaving it in flight is not
-        // the same as losing it.
-        let may_stay = is_lossy && self.synchrony.is_none();
+        // A lossy network may leave a message in flight forever, which is the same as losing it.
+        // Under a timing assumption it may not, because the receiver's clock waits for the message.
+        let may_stay_in_flight = is_lossy && self.synchrony.is_none();
         let skips_ignored = self.uses(Shortcut::IgnoredMessages);
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
+            // With `copy`, a duplicate of the message stays in flight.
             let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
-            // A repeated request is a node's message to itself that stands for a client's duplicate
-            // request. It stays in flight, and each of its deliveries counts as a duplicate.
+            // A client's request may arrive again at any time. The node models that with a message
+            // to itself, which always stays in flight. Each delivery of it counts as a duplicate.
             if envelope.is_repeated_request {
                 let copy = deliver(true);
                 if !copy.is_no_op() && self.may_spend(state, Limit::Duplicates) {
@@ -233,9 +244,9 @@ impl AnyModel {
             let action = deliver(false);
             let is_ignored = action.is_no_op();
             // A message that cannot stay in flight forever must arrive.
-            offers.prospects.by_itself |= !may_stay;
+            offers.prospects.by_itself |= !may_stay_in_flight;
             offers.prospects.by_message |= !is_ignored;
-            if is_ignored && may_stay && skips_ignored {
+            if is_ignored && may_stay_in_flight && skips_ignored {
                 continue;
             }
 
@@ -292,6 +303,7 @@ impl AnyModel {
         }
     }
 
+    /// Returns whether a timer may expire. Without a timing assumption, it may at any time.
     pub(crate) fn may_expire(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool {
         self.synchrony.is_none() || self.system.is_due(state, node, timer)
     }
@@ -373,6 +385,7 @@ impl AnyModel {
             && progress.attempts < ATTEMPTS_MAX
     }
 
+    /// Offers the requests of an operator, such as a compaction or a change of members.
     fn offer_administration(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         for (place, each) in self.administration.iter().enumerate() {
             let limit = each.limit;
@@ -395,6 +408,7 @@ impl AnyModel {
         }
     }
 
+    /// Offers to `Tell` a node that a session has begun or ended, and to `Break` a session.
     fn offer_sessions(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         if self.links != Links::Sessions {
             return;
@@ -415,16 +429,16 @@ impl AnyModel {
     }
 
     fn offer_ticks(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
-        // A node notices time only when a timer or a request wakes it. The timer may be on any
-        // node, because the bound on drift can make its clock wait for this one.
+        // Count the timers of all nodes. Another node's clock may be unable to advance until this
+        // one has, because clocks may drift only so far apart.
         let has_timer = state.running().any(|id| !state.node(id).timers.is_empty());
         for node in state.running() {
             if !self.may_tick(state, node) {
                 continue;
             }
-            // A tick is progress if some timer may then expire. It also is if no client waits,
-            // since a later request may see the new time. A client that waits already sends no such
-            // request.
+            // A node notices the time only when a timer or a request wakes it. So a tick is a
+            // prospect if a timer is set, or if a later request may see the new time. A client that
+            // is waiting for a response sends no such request.
             offers.prospects.by_itself |= has_timer || !state.is_awaited();
             if self.may_spend(state, Limit::Ticks) {
                 let tick = self.action(state, ModelStep::Tick { node });
@@ -466,6 +480,7 @@ impl AnyModel {
             && (state.network.messages().any(late) || state.node(node).timers.iter().any(due))
     }
 
+    /// Offers to stop a node for good. After a crash, in contrast, a node restarts at once.
     fn offer_halts(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         for node in state.running() {
             if self.may_spend(state, Limit::Halts) {
@@ -527,7 +542,7 @@ impl AnyModel {
         let lossless = self.synchrony.is_some();
         // With the shortcut, a message that is never delivered counts as lost. Explicit losses are
         // then needed only to make room in a full network.
-        let is_skipped = self.uses(Shortcut::Losses) && !offers.full;
+        let is_skipped = self.uses(Shortcut::Losses) && !offers.is_network_full;
         if lossless || is_skipped {
             return;
         }
@@ -554,7 +569,7 @@ impl AnyModel {
     fn offer(&self, state: &AnyCluster, action: Action, offers: &mut ActionSink<'_>) {
         if !self.has_room(state, &action) {
             self.stats.mark_hit(Limit::InFlight);
-            offers.full = true;
+            offers.is_network_full = true;
             return;
         }
         let may_lose = state.budget.left(Limit::Retries) > 0 && action.has_answers();
@@ -568,6 +583,7 @@ impl AnyModel {
         offers.actions.push(action);
     }
 
+    /// Returns whether the messages in flight after this action are within `--in-flight`.
     fn has_room(&self, state: &AnyCluster, action: &Action) -> bool {
         let room = usize::from(self.settings.bounds.get(Limit::InFlight));
         // A bound of zero means no limit.
@@ -578,7 +594,8 @@ impl AnyModel {
             return true;
         }
 
-        // A step that ends or begins a session decides which of its own messages are lost.
+        // A message without a session is dropped, and takes no room. These steps can begin or end a
+        // session, so count their messages against the network as it is after the step.
         let mut network = Cow::Borrowed(&state.network);
         if matches!(
             action.step,

@@ -8,10 +8,16 @@
 //!    states share a core, so the engine can cache this part.
 //! 2. `network_delta` has the messages that leave the network. It is computed for each state.
 //!
-//! A message is *dead* if the system declares that it can no longer affect its receiver. With the
-//! reduction `dead`, such messages are dropped. The *audit* records the drops, and verifies after
-//! the search that they were harmless. Without the reduction, they arrive, and any effect is a
-//! violation.
+//! `AnyCluster::apply` then builds the next state from the two.
+//!
+//! A message is *dead* if the system declares that it can no longer affect its receiver, such as a
+//! vote for an old term. That declaration is always verified:
+//!
+//! - With the reduction `dead`, such messages are dropped: new ones by `live_messages`, and those
+//!   in flight by `network_delta`. The *audit* records the drops, and verifies after the search
+//!   that none of these messages would have had an effect.
+//! - Without the reduction, they arrive, and `check_dead_message` reports any effect as a
+//!   violation.
 
 use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::panics::catch_panic;
@@ -28,25 +34,25 @@ use crate::steps::model::AnyModel;
 
 impl AnyModel {
     pub(crate) fn successor(&self, state: &AnyCluster, action: &Action) -> AnyCluster {
-        let effect = self.core_delta(state, action);
-        let delta = self.network_delta(state, action, &effect);
-        state.apply(action, &effect, delta)
+        let core = self.core_delta(state, action);
+        let network = self.network_delta(state, action, &core);
+        state.apply(action, &core, network)
     }
 
     /// Returns the effect of an action on the core of a state. The effect depends only on the core
     /// and on the node's reaction.
     pub(crate) fn core_delta(&self, state: &AnyCluster, action: &Action) -> CoreDelta {
-        let mut effect = CoreDelta::unchanged(state);
+        let mut core = CoreDelta::unchanged(state);
         // A panic in the system's code is a violation, and any partial effect is discarded.
-        if let Err(panic) = catch_panic(|| self.fill_delta(state, &mut effect, action)) {
-            effect = CoreDelta::unchanged(state);
-            self.break_property(&mut effect, Violation::new(NO_PANIC, panic));
+        if let Err(panic) = catch_panic(|| self.fill_core_delta(state, &mut core, action)) {
+            core = CoreDelta::unchanged(state);
+            self.break_property(&mut core, Violation::new(NO_PANIC, panic));
         }
-        effect
+        core
     }
 
-    fn fill_delta(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
-        self.check_dead_message(state, effect, action);
+    fn fill_core_delta(&self, state: &AnyCluster, core: &mut CoreDelta, action: &Action) {
+        self.check_dead_message(state, core, action);
         // The audit will deliver each dropped message to all later states of its receiver, so it
         // needs every step of a node.
         if let (Some(audit), Some(id), Some(reaction)) =
@@ -54,7 +60,8 @@ impl AnyModel {
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
-        // A default check counts the kinds of steps in a search, to choose its further searches.
+        // `meetings` records which kinds of events occur together on one path, such as a crash and
+        // a read. A default check chooses its further searches by that.
         if let Some(meetings) = &self.meetings {
             meetings.note_step(state, action);
         }
@@ -62,63 +69,64 @@ impl AnyModel {
         // A crashed node restarts, and a halted node never does. A break ends the connection
         // between two nodes.
         match action.step {
-            ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
+            ModelStep::Crash { .. } | ModelStep::Break { .. } => core.had_faults = true,
             ModelStep::Halt { node } => {
-                effect.had_faults = true;
-                effect.halted |= 1 << node.0;
+                core.had_faults = true;
+                core.halted |= 1 << node.0;
             }
             ModelStep::Stuck => {
                 let why = match self.has_losable_messages(state) {
                     true => "once all messages in flight are lost, nothing more can happen",
                     false => "nothing more can happen, although the bounds would allow it",
                 };
-                self.break_property(effect, Violation::new(NO_STUCK_STATE, why));
+                self.break_property(core, Violation::new(NO_STUCK_STATE, why));
             }
             _ => {}
         }
         if let Some(AnyReaction::Panic(panic)) = action.reaction.as_deref() {
-            self.break_property(effect, Violation::new(NO_PANIC, panic.clone()));
+            self.break_property(core, Violation::new(NO_PANIC, panic.clone()));
         }
 
         if let Some(outcome) = action.outcome() {
-            effect.sent = self.live_messages(state, effect.halted, &outcome);
+            core.sent = self.live_messages(state, core.halted, &outcome);
         }
         // With unlimited duplicates, the network is a set, which holds one copy of each message.
         if self.is_network_set {
-            effect.merge_sent(action);
+            core.merge_sent(action);
         }
 
         if action.breaks_rule() {
-            self.check_rules(state, effect, action.outputs());
+            self.check_rules(state, core, action.outputs());
         }
         // Update the clients' history, and the system's own record of past events.
-        self.observe(state, effect, action);
+        self.observe(state, core, action);
     }
 
     /// Reports the first rule that a step from this state breaks, among those that apply there. A
     /// *rule* is a property of a single step, and may have a condition on the state before the
     /// step.
     ///
-    /// A search skips states that differ only in parts that no property reads. `note_read` reports
-    /// the parts that matter here. If the search has skipped such states, it restarts and visits
-    /// them.
-    fn check_rules(&self, state: &AnyCluster, effect: &mut CoreDelta, outputs: &[AnyOutput]) {
+    /// A search takes *shortcuts*, which skip states that differ only in parts that no property
+    /// reads. So the condition runs under `track_reads`, and `note_read` gets the parts that it has
+    /// read. If a shortcut affects these parts, the search restarts without that shortcut.
+    fn check_rules(&self, state: &AnyCluster, core: &mut CoreDelta, outputs: &[AnyOutput]) {
         for violation in outputs.iter().filter_map(AnyOutput::broken_rule) {
             let (applies, read) = track_reads(|| self.system.applies(violation.property, state));
             self.note_read(read);
             if applies {
-                self.break_property(effect, violation.clone());
+                self.break_property(core, violation.clone());
             } else {
-                // The rule does not apply here. But it might in a skipped state, in which a node
-                // still waits for its disk and the condition sees something else. Those states
-                // differ in `MACHINES`, so report that part as read.
+                // The step breaks the rule, and only the condition excuses it. One shortcut
+                // completes a disk write at once, and so skips the states in which the node still
+                // waits for it. The condition might hold in those. Report `MACHINES`, the nodes'
+                // state machines, as read, which turns that shortcut off.
                 self.note_read(Parts::MACHINES);
             }
         }
     }
 
     /// Reports a message that has an effect although the system declared it dead.
-    fn check_dead_message(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
+    fn check_dead_message(&self, state: &AnyCluster, core: &mut CoreDelta, action: &Action) {
         let ModelStep::Deliver { slot, to, .. } = action.step else {
             return;
         };
@@ -127,7 +135,7 @@ impl AnyModel {
         let is_checked =
             self.checks_dead_messages && !self.settings.reductions.dead && !action.is_no_op();
         if is_checked && self.system.is_dead(message, state.node(to)) {
-            self.break_property(effect, self.dead_message_violation(message));
+            self.break_property(core, self.dead_message_violation(message));
         }
     }
 
@@ -137,14 +145,14 @@ impl AnyModel {
     }
 
     /// Returns the sent messages that may still have an effect, or `None` if all of them may.
-    /// Halted nodes receive no messages.
+    /// `halted` is the bit set of the halted nodes, which receive no messages.
     fn live_messages(
         &self,
         state: &AnyCluster,
         halted: u32,
         outcome: &NodeOutcome<'_>,
     ) -> Option<SentMessages> {
-        let lives = |envelope: &&Shared<AnyEnvelope>| {
+        let is_live = |envelope: &&Shared<AnyEnvelope>| {
             let node = match envelope.to {
                 id if halted & 1 << id.0 != 0 => return false,
                 // The sender's own state is the one after the step.
@@ -154,19 +162,20 @@ impl AnyModel {
             !self.settings.reductions.dead || !self.is_dead(envelope, node)
         };
         let all = || outcome.outputs.iter().filter_map(AnyOutput::envelope);
-        let are_all_alive = all().all(|envelope| lives(&envelope));
-        (!are_all_alive).then(|| all().filter(lives).cloned().collect())
+        let are_all_alive = all().all(|envelope| is_live(&envelope));
+        (!are_all_alive).then(|| all().filter(is_live).cloned().collect())
     }
 
     /// Returns the effect of an action on the network.
     ///
     /// For up to 64 unordered messages, that is `Removed`: a bit set of the messages that leave.
-    /// The sent messages are added later. Any other network is `Replaced` by an edited copy.
+    /// `AnyCluster::apply` adds the sent messages. Any other network is `Replaced` by an edited
+    /// copy, which gets the sent messages here.
     pub(crate) fn network_delta(
         &self,
         state: &AnyCluster,
         action: &Action,
-        effect: &CoreDelta,
+        core: &CoreDelta,
     ) -> NetworkDelta {
         let mut delta = NetworkDelta::unchanged(&state.network);
         match (&mut delta, action.step) {
@@ -198,10 +207,10 @@ impl AnyModel {
         }
         // Remove the messages that the step sends again, so that the set keeps one copy of each.
         if self.is_network_set {
-            delta.remove_resent(&state.network, action, effect);
+            delta.remove_resent(&state.network, action, core);
         }
         if let NetworkDelta::Replaced(network) = &mut delta {
-            network.send_all(effect.sent(action));
+            network.send_all(core.sent(action));
         }
         delta
     }
@@ -228,12 +237,12 @@ impl AnyModel {
         // Copies of the model that lack those two share this cache, for example to check a liveness
         // property. An answer that they have cached must not be reused here, so the key tells them
         // apart.
-        let subject = (
+        let cache_key = (
             receiver.number(),
             self.audit.is_some(),
             self.symmetry.is_some(),
         );
-        cache.dead_messages.get(subject, envelope.number(), ask)
+        cache.dead_messages.get(cache_key, envelope.number(), ask)
     }
 
     /// Asks the system whether the message is dead, and reports a drop to the audit.
@@ -250,9 +259,9 @@ impl AnyModel {
     }
 
     /// Records a violation, unless the step already has one. Only the first violation is reported.
-    pub(crate) fn break_property(&self, effect: &mut CoreDelta, broken: Violation) {
-        if effect.broken.is_none() && self.checks_property(broken.property) {
-            effect.broken = Some(broken.into());
+    pub(crate) fn break_property(&self, core: &mut CoreDelta, broken: Violation) {
+        if core.broken.is_none() && self.checks_property(broken.property) {
+            core.broken = Some(broken.into());
         }
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! The same node gets the same input in many states. So if the model has a cache, each reaction is
 //! computed once, and equal nodes and messages are stored once (*interned*).
+//!
+//! `action` finds the node and the input of a step. `react` looks their reaction up in the cache,
+//! and `react_uncached` computes it by running the system's own code, the *handler*.
 
 use tribunal_machine::NodeId;
 
@@ -24,20 +27,22 @@ pub(crate) const ATTEMPTS_MAX: u8 = 64;
 const REACTION_STATES: u64 = 5;
 
 impl AnyModel {
-    /// The action of a step, with the reaction of its node.
+    /// Returns the action of a step: the step, with the reaction of its node if it has one.
     #[inline(always)]
     pub(crate) fn action(&self, state: &AnyCluster, step: ModelStep) -> Action {
         let react = |(id, input)| {
             let at = (id, state.node(id));
             match &self.symmetry {
                 None => self.react(at, input),
-                // Symmetry is verified: the renamed node must react alike to the renamed input.
+                // The search treats states that differ only in the names of nodes as one. To verify
+                // that, compare with the reaction of the renamed node to the renamed input.
                 Some(symmetry) => symmetry.compared_reaction(at, input, || self.react(at, input)),
             }
         };
         Action::with(step, step.node_input(state).map(react))
     }
 
+    /// Returns the reaction of a node, from the cache if possible.
     pub(crate) fn react(
         &self,
         (id, node): (NodeId, &Shared<AnyNode>),
@@ -69,6 +74,8 @@ impl AnyModel {
         })
     }
 
+    /// Runs the handler, and interns its results. A panic becomes a reaction too. Also returns the
+    /// timers that the node has set or cancelled.
     pub(crate) fn react_uncached(
         &self,
         id: NodeId,
@@ -80,16 +87,19 @@ impl AnyModel {
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
 
-        // A node *holds* outputs until its disk write completes. Messages that will leave in one
-        // step may be sorted, because the network cannot tell their order. That merges states, and
-        // may even undo the only change to the node.
+        // `raw.node` is the new state of the node, or `None` if it is unchanged.
+        //
+        // A node *holds* its messages until its disk write completes. Messages that wait for the
+        // same write leave in one step, so their order cannot matter. Sorting them merges states
+        // that differ only in that order. The sorted node may even equal the old one.
         if self.held_form != HeldMessages::AsSent
             && let Some(new) = raw.node.as_ref().filter(|it| it.held > 1)
         {
-            raw.node =
-                Some(self.system.arrange_held(new, self.held_form)).filter(|it| *it != **node);
+            let sorted = self.system.arrange_held(new, self.held_form);
+            raw.node = Some(sorted).filter(|it| *it != **node);
         }
-        // End a search with unlimited bounds if pending writes pile up.
+        // With unlimited duplicates or crashes, a node's pending writes may pile up, which gives
+        // infinitely many states. This ends such a search.
         if let Some(new) = &raw.node {
             self.require_few_writes(new);
         }

@@ -44,14 +44,17 @@ const STEPS_TO_REST_MAX: usize = 1_000;
 
 /// A breadth-first search of the calm paths from one state.
 pub(super) struct CalmSearch<'a> {
+    /// The property, with the model and the bounds for its paths.
     check: &'a RecoveryCheck,
+    /// The hashes of the visited states.
     seen: FxHashSet<u64>,
     /// The hash of each visited state, with the index of its predecessor in this list.
     trail: Vec<(u64, Option<usize>)>,
-    /// The states at rest whose timeouts are still to be tried, with their indices in `trail`.
+    /// The states at rest whose triggers are still to be tried, with their indices in `trail`.
     resting: VecDeque<(AnyCluster, usize)>,
     /// True if clients send requests on these paths.
     has_clients: bool,
+    /// The states that `finds_path_without_clients` has visited, for the statistics.
     states_without_clients: u64,
 }
 
@@ -72,16 +75,18 @@ impl<'a> CalmSearch<'a> {
     }
 
     pub(super) fn finds_path(&mut self, start: AnyCluster, is_stopped: &dyn Fn() -> bool) -> bool {
-        // Try the cheapest ways first.
+        // Try the cheapest ways first. The second `branch` continues where the first one stopped.
         self.come_to_rest(start.clone(), None)
             || self.branch(USUAL_STATES_MAX, is_stopped)
             || self.finds_path_without_clients(start, is_stopped)
             || self.branch(STATES_MAX, is_stopped)
     }
 
-    /// Searches the paths without client requests. A long log takes several heartbeats to catch up.
-    /// Before each heartbeat, every client could ask every node, which multiplies the paths and
-    /// only makes the log longer.
+    /// Searches only the paths without client requests, which can go much deeper.
+    ///
+    /// Say that a follower needs several heartbeats to catch up with a long log. Before each of
+    /// them, every client could ask every node. That multiplies the paths, and only makes the log
+    /// longer.
     fn finds_path_without_clients(
         &mut self,
         start: AnyCluster,
@@ -107,21 +112,22 @@ impl<'a> CalmSearch<'a> {
         let model = &self.check.model;
         while self.trail.len() <= states_max
             && !is_stopped()
-            && let Some((state, place)) = self.resting.pop_front()
+            && let Some((state, index)) = self.resting.pop_front()
         {
             for action in self.triggers(&state) {
-                if self.come_to_rest(model.successor(&state, &action), Some(place)) {
+                if self.come_to_rest(model.successor(&state, &action), Some(index)) {
                     return true;
                 }
             }
 
-            // The passing of time is a trigger too. A node may have to outwait a lease, which takes
-            // many ticks. Or it may have to act before a deadline, which so many ticks would pass.
-            // So try both all ticks that the property allows, and at most one for each node.
+            // The passing of time is a trigger too, and is tried in two amounts. The long wait has
+            // all ticks that the property allows, because a node may have to outwait a lease. But a
+            // node may also have to act before a deadline, which the long wait would pass. So the
+            // short wait has at most one tick for each node.
             let long_wait = model.settings.bounds.get(Limit::Ticks);
             let short_wait = long_wait.min(state.size() as u8);
             for ticks in [long_wait, short_wait] {
-                if ticks > 0 && self.come_to_rest(self.after_ticks(&state, ticks), Some(place)) {
+                if ticks > 0 && self.come_to_rest(self.after_ticks(&state, ticks), Some(index)) {
                     return true;
                 }
             }
@@ -129,36 +135,35 @@ impl<'a> CalmSearch<'a> {
         false
     }
 
-    /// Takes the steps that need no trigger. Returns whether they lead to a recovery. `before` is
+    /// Takes the steps that need no trigger. Returns whether they lead to a recovery. `previous` is
     /// the index of the previous state in `trail`.
-    fn come_to_rest(&mut self, mut state: AnyCluster, mut before: Option<usize>) -> bool {
+    fn come_to_rest(&mut self, mut state: AnyCluster, mut previous: Option<usize>) -> bool {
         let RecoveryCheck { model, known, .. } = self.check;
         for steps in 1.. {
-            // A state counts down how many timeouts and other events are left. Refill these
-            // budgets, because a calm path may repeat any event that the property allows. A search
-            // from this state would also begin with full budgets, so both have the same hash in
-            // `known`.
+            // A state includes its budget: the number of timeouts and other events that are left.
+            // Refill it, because a calm path may repeat any event that the property allows. This
+            // also gives the state the same hash on every path, so that `known` finds it.
             state.reset_budget(&model.settings.bounds);
             let hash = state_hash(&state);
             if state.broken.is_some() || !self.seen.insert(hash) {
                 break;
             }
 
-            let place = self.trail.len();
-            self.trail.push((hash, before));
+            let index = self.trail.len();
+            self.trail.push((hash, previous));
             // A state that is known to recover is as good as the target.
             if known.get(hash) == Some(true) || self.check.is_target(&state) {
-                self.record_path(place);
+                self.record_path(index);
                 return true;
             }
 
             match next_step(model, &state) {
                 Some(step) if steps < STEPS_TO_REST_MAX => {
                     state = model.successor(&state, &model.action(&state, step));
-                    before = Some(place);
+                    previous = Some(index);
                 }
                 _ => {
-                    self.resting.push_back((state, place));
+                    self.resting.push_back((state, index));
                     break;
                 }
             }
@@ -168,10 +173,10 @@ impl<'a> CalmSearch<'a> {
 
     /// Marks every state on the path to `end` as able to recover.
     fn record_path(&self, end: usize) {
-        let mut place = Some(end);
-        while let Some((hash, before)) = place.map(|place| self.trail[place]) {
+        let mut index = Some(end);
+        while let Some((hash, previous)) = index.map(|index| self.trail[index]) {
             self.check.known.insert(hash, true);
-            place = before;
+            index = previous;
         }
     }
 

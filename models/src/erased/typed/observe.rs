@@ -7,8 +7,14 @@
 //!   after each result. Up to 32 operations, an incremental checker does that. Only simulations
 //!   have *long* histories, with more. These are checked as a whole, and only at the end.
 //!
-//! A history that is not linearizable may violate a more specific property. *Fail Means Never* says
-//! that an operation which was reported as failed never takes effect.
+//! A step reaches the history through these functions:
+//!
+//! 1. `record_events` adds the step's request and responses.
+//! 2. `judge_history` decides after each new result whether the history is still linearizable.
+//! 3. If it is not, `name_violation` looks for a more specific property that it violates. One is
+//!    *Fail Means Never*: an operation that was reported as failed never takes effect.
+//!
+//! The last two use `has_order`, which searches the whole history for an order.
 //!
 //! One step can cause a violation in both memories, and the earlier one is reported. So a
 //! `FirstViolation` has a position: `NODE_POSITION` for the change of the node itself, and n for
@@ -114,8 +120,9 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         history.change::<S, _>(|history| self.record_events(history, events, only))
     }
 
-    /// Returns `has_result` and `refused`, from which the report tells whether the properties of
-    /// histories were tested. A checkpoint saves and restores them.
+    /// Returns two flags, from which the report tells whether a property was really tested:
+    /// `has_result` for linearizability, and `refused` for Fail Means Never. A checkpoint saves and
+    /// restores them.
     fn answer_flags(&self) -> [bool; 2] {
         [&self.has_result, &self.refused].map(|flag| flag.load(Ordering::Relaxed))
     }
@@ -127,7 +134,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
 
     /// A history that is too hard to check counts as consistent.
     fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool {
-        self.check_history(history.typed::<S>(), mode, only) != Some(false)
+        self.has_order(history.typed::<S>(), mode, only) != Some(false)
     }
 
     fn judge_whole_history(&self, history: &AnyHistory) -> HistoryVerdict {
@@ -143,7 +150,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         events: &ClientEvents<'_>,
         only: OnlyProperty,
     ) -> FirstViolation {
-        let mut first = None;
+        let mut first_violation = None;
         // A simulation can have so many open operations that the checker would fill the memory. So
         // it lets the checker give up, and reports the history as not checked. The model checker
         // has no such result for a state, so it sets no limit.
@@ -198,10 +205,11 @@ impl<S: ModelSystem> TypedSystem<S> {
             let is_deferred = is_simulation && history.is_long();
             if has_completed && !is_deferred {
                 let broken = self.judge_history(history, only).and_then(Result::err);
-                take_first(&mut first, index + 1, broken, only);
+                let position = NODE_POSITION + 1 + index;
+                keep_first(&mut first_violation, position, broken, only);
             }
         }
-        first
+        first_violation
     }
 
     /// Sets `has_result` if this result could be wrong, and so tests linearizability. A result that
@@ -222,9 +230,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         if history.has_given_up() {
             return None;
         }
-        let whole = || self.check_history(history, HistoryMode::Strict, only);
+        let check_whole = || self.has_order(history, HistoryMode::Strict, only);
         let is_linearizable = match history.is_long() {
-            true => whole()?,
+            true => check_whole()?,
             false => history.is_linearizable(),
         };
 
@@ -234,7 +242,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             let stages = history.operations().iter().map(|it| &it.stage);
             let open = stages.filter(|it| matches!(it, Stage::Open { .. })).count();
             assert!(
-                open > COMPARED_OPEN_MAX || Some(is_linearizable) == whole(),
+                open > COMPARED_OPEN_MAX || Some(is_linearizable) == check_whole(),
                 "{history:?}"
             );
         }
@@ -249,39 +257,42 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// Returns the weakest checked property that a non-linearizable history violates.
+    /// Returns the most specific violation of a history that is not linearizable. Linearizability
+    /// implies both Fail Means Never and serializability, so a violation of those says more, and
+    /// they come first. `None` if the history violates no property that is checked.
     fn name_violation(&self, history: &HistoryOf<S>, only: OnlyProperty) -> Option<Violation> {
-        let named = |check: fn(&Check<S>) -> bool| {
-            let found = self.judged_properties(only).find(|it| check(&it.check));
+        // The name that the system gives to its property of this kind, if it has one.
+        let name_of = |is_kind: fn(&Check<S>) -> bool| {
+            let found = self.judged_properties(only).find(|it| is_kind(&it.check));
             found.map(|property| property.name)
         };
-        let judged = |name: &&'static str| is_checked(name, only);
+        let is_wanted = |name: &&'static str| is_checked(name, only);
 
         // If leaving the failed operations open explains the history, one of them took effect.
-        let fail_means_never = named(|check| matches!(check, Check::FailMeansNever));
-        if let Some(property) = fail_means_never.filter(judged)
-            && self.check_history(history, HistoryMode::FailedAreOpen, only) == Some(true)
+        let fail_means_never = name_of(|check| matches!(check, Check::FailMeansNever));
+        if let Some(property) = fail_means_never.filter(is_wanted)
+            && self.has_order(history, HistoryMode::FailedAreOpen, only) == Some(true)
         {
             let why = "an operation that was reported as failed took effect";
             return Some(Violation::new(property, why));
         }
 
-        let serializable = named(|check| matches!(check, Check::Serializable));
-        if let Some(property) = serializable.filter(judged)
-            && self.check_history(history, HistoryMode::Timeless, only) == Some(false)
+        let serializable = name_of(|check| matches!(check, Check::Serializable));
+        if let Some(property) = serializable.filter(is_wanted)
+            && self.has_order(history, HistoryMode::Timeless, only) == Some(false)
         {
             let why = "no serial order of the operations explains their results";
             return Some(Violation::new(property, why));
         }
 
         let why = "no order of the operations explains their results";
-        let linearizable = named(|check| matches!(check, Check::Linearizable));
+        let linearizable = name_of(|check| matches!(check, Check::Linearizable));
         linearizable.map(|property| Violation::new(property, why))
     }
 
     /// Looks for an order that explains the whole history. Returns whether there is one, or `None`
     /// if the checker gave up.
-    fn check_history(
+    fn has_order(
         &self,
         history: &HistoryOf<S>,
         mode: HistoryMode,
@@ -296,6 +307,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 Stage::Failed | Stage::Open { .. } => None,
                 Stage::Ok(result) => Some(S::Object::returned(result)),
             };
+            // An operation that no property checks has no call.
             let Some(call) = self.call(index, only) else {
                 continue;
             };
@@ -364,17 +376,17 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     /// Passes on the events of a step: completed disk writes, a crash, the node itself, and then
     /// its outputs.
     pub(super) fn observe_step(&mut self, step: &SeenStep<'_, S::Machine>) {
-        let (node, last) = (step.id, step.after.durable());
+        let (node, final_disk) = (step.id, step.after.durable());
         // If several writes completed in the step, these are the states of the disk in between.
-        let passed = step.outputs.iter().filter_map(|output| match output {
+        let earlier_disks = step.outputs.iter().filter_map(|output| match output {
             AnyOutput::Durable(durable) => Some(&**durable.get::<Shared<_>>()),
             _ => None,
         });
-        for durable in passed.chain(step.wrote.then_some(last)) {
+        for durable in earlier_disks.chain(step.wrote.then_some(final_disk)) {
             self.observe(NODE_POSITION, NodeEvent::Persisted { node, durable });
         }
         if step.is_crash {
-            let durable = last;
+            let durable = final_disk;
             self.observe(NODE_POSITION, NodeEvent::Crashed { node, durable });
         }
 
@@ -382,11 +394,11 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
         self.observe_outputs(step.outputs);
     }
 
-    fn observe(&mut self, index: usize, event: NodeEvent<'_, S::Machine>) {
+    fn observe(&mut self, position: usize, event: NodeEvent<'_, S::Machine>) {
         let mut broken = Vec::new();
         self.system.observe(&mut self.draft, event, &mut broken);
         if !broken.is_empty() {
-            take_first(&mut self.first, index, broken, self.only);
+            keep_first(&mut self.first, position, broken, self.only);
         }
     }
 
@@ -405,17 +417,17 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     }
 
     fn observe_outputs(&mut self, outputs: &[AnyOutput]) {
-        for (index, output) in (NODE_POSITION + 1..).zip(outputs) {
+        for (position, output) in (NODE_POSITION + 1..).zip(outputs) {
             match output {
                 AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => {}
                 AnyOutput::Send(envelope) => {
                     let message = &envelope.typed::<S::Machine>().message;
                     let (from, to) = (envelope.from, envelope.to);
-                    self.observe(index, NodeEvent::Sent { from, to, message });
+                    self.observe(position, NodeEvent::Sent { from, to, message });
                 }
                 AnyOutput::Answer(answer) => {
                     let (operation, outcome) = (answer.operation, answer.typed::<S>());
-                    self.observe(index, NodeEvent::Answered { operation, outcome });
+                    self.observe(position, NodeEvent::Answered { operation, outcome });
                 }
             }
         }
@@ -427,14 +439,14 @@ fn is_checked(property: &'static str, only: OnlyProperty) -> bool {
 }
 
 /// Stores the first violation of a checked property in `first`, unless that has one already.
-fn take_first(
+fn keep_first(
     first: &mut FirstViolation,
-    at: usize,
+    position: usize,
     broken: impl IntoIterator<Item = Violation>,
     only: OnlyProperty,
 ) {
     if first.is_none() {
-        let judged = broken.into_iter().find(|it| is_checked(it.property, only));
-        *first = judged.map(|broken| (at, broken));
+        let checked = broken.into_iter().find(|it| is_checked(it.property, only));
+        *first = checked.map(|broken| (position, broken));
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Searches and simulations are compiled only once, to keep builds short, so they know nodes and
 //! messages only as opaque values. This file gives an input its type back, lets the node react, and
-//! erases the types of the result. `DynHandler` documents the methods.
+//! erases the types of the result. That is `react`, with the steps `cause`, `react_in_place` and
+//! `erase_reaction`. Most other methods of `DynHandler` only pass a question on to the system, and
+//! the trait documents them.
 //!
 //! An input passes through these types:
 //!
@@ -16,6 +18,14 @@
 //! A *session* is an ordered connection between two nodes, like TCP. A *choice* is a
 //! nondeterministic decision in a handler. The node pauses there, and the next input says which
 //! case it takes.
+//!
+//! A response names only the id of its request, so the id must tell what it answers:
+//!
+//! | request | id |
+//! |---|---|
+//! | a client's | the index of its operation × `ATTEMPTS_MAX` + the attempt |
+//! | an operator's, such as one for a compaction | `ADMIN_IDS` + its index in `administration` |
+//! | a repeated one | `LARGE_IDS` + its number × `ATTEMPTS_MAX` |
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -55,6 +65,7 @@ const ADMIN_IDS: u64 = 1 << 32;
 const LARGE_IDS: u64 = 1 << 62;
 
 impl<S: ModelSystem> DynHandler for TypedSystem<S> {
+    /// Returns the fixed list of operations that the clients perform.
     fn plan(&self) -> Vec<AnyClientOp> {
         let mut clients = Set::default();
         let plan = self.plan.iter().map(|planned| AnyClientOp {
@@ -68,6 +79,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         plan.collect()
     }
 
+    /// Returns the requests that an operator may send.
     fn administration(&self) -> Vec<AnyAdminOp> {
         let requests = self.administration.iter().map(|it| AnyAdminOp {
             limit: it.limit,
@@ -100,7 +112,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let clock = self.system.clock_at_start(id);
         let describe = || format!("{id} has not returned from its first start");
         let mut effects = self.no_effects();
-        let start = || Node::start_in_place(clock, self.first_host(id, settings), &mut effects);
+        let start = || Node::start_in_place(clock, self.host_for_start(id, settings), &mut effects);
         // `run_watched` lets another thread report a handler that does not return, by `describe`.
         let node = run_watched((S::NAME, self.bug), &describe, start);
         self.erase_reaction(id, None, node, effects)
@@ -110,8 +122,8 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let (id, erased) = at;
         let before = erased.typed::<S::Machine>();
         let (mut node, mut effects) = (before.clone(), self.no_effects());
-        let at = (id, &mut node, Some(before.machine()));
-        self.react_in_place(at, input, settings, &mut effects);
+        let reacting = (id, &mut node, Some(before.machine()));
+        self.react_in_place(reacting, input, settings, &mut effects);
         self.erase_reaction(id, Some(before), node, effects)
     }
 
@@ -131,7 +143,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let ids = (1..=self.configs.len() as u8).map(NodeId);
         let mut transitions = Vec::new();
         for id in ids.clone() {
-            let host = self.first_host(id, settings);
+            let host = self.host_for_start(id, settings);
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
             transitions.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
@@ -228,12 +240,13 @@ impl<S: ModelSystem> TypedSystem<S> {
     /// state before the step finds the same disk. But no earlier state has this disk. So the
     /// reduction applies only if the system promises that it hides nothing
     /// (`VOUCHES_FOR_REDUCTIONS`).
-    fn first_host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
+    fn host_for_start(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         let mut host = self.host(id, settings);
         host.reductions.at_once &= S::VOUCHES_FOR_REDUCTIONS;
         host
     }
 
+    /// Returns `host_for_start` if the input may be part of such a start, and `host` otherwise.
     fn host_for(
         &self,
         id: NodeId,
@@ -247,7 +260,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             AnyInput::Damage(_)
             | AnyInput::LoseFolder
             | AnyInput::Link(..)
-            | AnyInput::Choose(_) => self.first_host(id, settings),
+            | AnyInput::Choose(_) => self.host_for_start(id, settings),
             _ => self.host(id, settings),
         }
     }
@@ -280,8 +293,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         };
         let describe = || self.describe_input(id, input, timer.as_ref().map(|it| it as &dyn Debug));
 
-        let version = (S::NAME, self.bug);
-        run_watched(version, &describe, || {
+        let system_and_bug = (S::NAME, self.bug);
+        run_watched(system_and_bug, &describe, || {
             if !nondeterminism::is_repeat_due() {
                 return node.react_in_place(cause, old_machine, host, effects);
             }
@@ -289,8 +302,14 @@ impl<S: ModelSystem> TypedSystem<S> {
             // From time to time, run the reaction twice to detect nondeterminism.
             let before = node.clone();
             node.react_in_place(cause.clone(), old_machine, host, effects);
-            let first = (&*node, &*effects);
-            nondeterminism::repeat_reaction(version, (id, &before), &cause, host, first);
+            let first_result = (&*node, &*effects);
+            nondeterminism::repeat_reaction(
+                system_and_bug,
+                (id, &before),
+                &cause,
+                host,
+                first_result,
+            );
         });
     }
 
@@ -307,14 +326,14 @@ impl<S: ModelSystem> TypedSystem<S> {
                 from: envelope.from,
                 message: envelope.typed::<S::Machine>().message.clone(),
             },
-            AnyInput::Expire(place) => {
-                let timer = node.timers().get(usize::from(place));
+            AnyInput::Expire(position) => {
+                let timer = node.timers().get(usize::from(position));
                 Input::Timer(*timer.expect("a timer that is set"))
             }
             AnyInput::Link(peer, up) => Input::Link { peer, up },
-            AnyInput::Administer(place) => Input::Request {
-                id: RequestId(ADMIN_IDS + u64::from(place)),
-                request: self.administration[usize::from(place)].request.clone(),
+            AnyInput::Administer(position) => Input::Request {
+                id: RequestId(ADMIN_IDS + u64::from(position)),
+                request: self.administration[usize::from(position)].request.clone(),
             },
             AnyInput::Request(operation, attempt) => {
                 self.request(operation, request_id(operation.into(), attempt))
@@ -367,8 +386,8 @@ impl<S: ModelSystem> TypedSystem<S> {
                     self.describe_operation(operation.into())
                 )
             }
-            AnyInput::Administer(place) => {
-                let about = &self.administration[usize::from(place)].about;
+            AnyInput::Administer(position) => {
+                let about = &self.administration[usize::from(position)].about;
                 format!("the request `{about}`")
             }
             AnyInput::Link(peer, true) => format!("the start of its session with {peer}"),
@@ -479,6 +498,7 @@ fn request_id(number: u32, attempt: u8) -> u64 {
 
 /// Describes a reaction as a step of a script.
 fn to_transition<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -> Transition {
+    // The fingerprints of the outputs that have left the node.
     let left = reaction.left.iter().map(|departure| match departure {
         Departure::Send { to, message } => message_to(*to, message),
         Departure::Answer { id, outcome } => answer_to(id.0, outcome),
@@ -495,6 +515,7 @@ fn to_transition<M: Machine>(id: NodeId, event: Event, reaction: &Reaction<M>) -
     }
 }
 
+/// Describes a stimulus of the node `to` as the event of a script.
 fn to_event<M: Machine>(stimulus: &Stimulus<M>, to: NodeId) -> Event {
     let crash = |kept: &usize, damaged| Event::Crash {
         kept: *kept,

@@ -29,6 +29,9 @@
 //!
 //! A system can promise that it `judges_without_names`. Only the reactions are then compared in
 //! full. The twins take their steps in `plain`, the same model without symmetry.
+//!
+//! Each list of images or reactions here has one entry for each renaming, and `index` is a position
+//! in it. The first renaming is the identity, so the first entry is the original value.
 
 use tribunal_machine::NodeId;
 
@@ -48,11 +51,19 @@ use crate::steps::action::{Action, ModelStep};
 /// cache gives each distinct value a number, and the key has those of all values that matter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Observation {
-    /// A ghost, and a reaction.
-    OfGhost(u32, u32),
-    /// A history, a reaction, the node, the operation that is requested from it, and two flags:
-    /// whether the node goes down, and whether its responses are lost.
-    OfClients(u32, u32, NodeId, Option<u8>, [bool; 2]),
+    OfGhost {
+        ghost: u32,
+        reaction: u32,
+    },
+    OfClients {
+        history: u32,
+        reaction: u32,
+        node: NodeId,
+        /// The operation that is requested from the node.
+        request: Option<u8>,
+        goes_down: bool,
+        answer_lost: bool,
+    },
     /// With `judges_without_names`, effects need no comparison. But a new ghost or history still
     /// needs its images.
     NewGhost(u32),
@@ -68,6 +79,8 @@ impl Symmetry {
         let system = &self.plain.system;
         let mut agrees = true;
 
+        // Swapping n1 and n2 must give the start again. So the image of n1 is the start's own n2,
+        // and the ghost and the history are their own images.
         for id in start.nodes() {
             let names = || self.renamings.iter().map(|it| it.of(id));
             agrees &= names().all(|it| system.clock_at_start(it) == system.clock_at_start(id));
@@ -86,8 +99,9 @@ impl Symmetry {
         }
     }
 
-    /// Returns the result of `react`, and compares it with the twins' reactions the first time. Use
-    /// this for every reaction that decides about an action.
+    /// Returns the result of `react`, and compares it with the twins' reactions the first time. The
+    /// search must get all reactions from here, even one that only shows an action to have no
+    /// effect.
     pub(crate) fn compared_reaction(
         &self,
         (id, node): (NodeId, &Shared<AnyNode>),
@@ -96,17 +110,17 @@ impl Symmetry {
     ) -> Shared<AnyReaction> {
         let key = ReactionKey::of(id, node, input);
         self.compared_reactions.get(key, || {
-            let own = react();
-            self.compare_reaction((id, node), input, &own);
-            own
+            let original = react();
+            self.compare_with_twins((id, node), input, &original);
+            original
         })
     }
 
-    fn compare_reaction(
+    fn compare_with_twins(
         &self,
         (id, node): (NodeId, &Shared<AnyNode>),
         input: AnyInput<'_>,
-        own: &Shared<AnyReaction>,
+        original: &Shared<AnyReaction>,
     ) {
         let indices = 0..self.renamings.len();
         let twins = indices.map(|index| self.twin_reaction((id, node), input, index));
@@ -126,7 +140,7 @@ impl Symmetry {
             _ => format!("a step of {id}"),
         };
         self.refute(|| format!("{} depends on names", subject()));
-        self.learn_reactions(id, &vec![own.clone(); self.renamings.len()]);
+        self.learn_reactions(id, &vec![original.clone(); self.renamings.len()]);
     }
 
     /// Computes the reaction of the renamed node to the renamed input. `None` after a difference.
@@ -140,8 +154,8 @@ impl Symmetry {
         let twin = (renaming.of(id), &self.images_of_node(id).get(node, index));
         let message;
         let input = match input {
-            AnyInput::Message(own) => {
-                message = self.envelopes.get(own, index);
+            AnyInput::Message(original) => {
+                message = self.envelopes.get(original, index);
                 AnyInput::Message(&message)
             }
             other => renaming.of_input(other),
@@ -206,11 +220,11 @@ impl Symmetry {
     /// message between two nodes is the nth message between the renamed nodes. Returns whether the
     /// lists agree.
     fn learn_messages(&self, lists: &[Envelopes<'_>]) -> bool {
-        let own = &lists[0];
-        let mut agrees = lists.iter().all(|list| list.len() == own.len());
-        for (place, envelope) in own.iter().enumerate() {
+        let original = &lists[0];
+        let mut agrees = lists.iter().all(|list| list.len() == original.len());
+        for (position, envelope) in original.iter().enumerate() {
             let (from, to) = (envelope.from, envelope.to);
-            let earlier = own[..place]
+            let earlier = original[..position]
                 .iter()
                 .filter(|it| (it.from, it.to) == (from, to))
                 .count();
@@ -326,12 +340,13 @@ impl Symmetry {
         let (system, start) = (&self.plain.system, &self.plain.start);
         // The twins must also agree on whether the cluster may stay in this state, and whether it
         // is beyond the system's own bound.
-        let ends = |state| track_reads(|| (system.may_end(state), system.is_beyond(start, state)));
-        let (own_ends, mut read) = ends(state);
+        let end_conditions =
+            |state| track_reads(|| (system.may_end(state), system.is_beyond(start, state)));
+        let (own_ends, mut parts_read) = end_conditions(state);
         let mut can_cache = true;
         for (_, twin) in &self.twins(state) {
             let (of_twin, can_cache_twin) = self.plain.evaluate(twin);
-            let (twin_ends, also_read) = ends(twin);
+            let (twin_ends, also_read) = end_conditions(twin);
             if !of_twin.is_valid || twin_ends != own_ends {
                 self.refute(|| "a property depends on names".to_owned());
             }
@@ -340,9 +355,10 @@ impl Symmetry {
             // The liveness properties that applied to the twin, which the report counts.
             verdict.queries |= of_twin.queries;
             can_cache &= can_cache_twin;
-            read |= also_read;
+            parts_read |= also_read;
         }
-        can_cache && !read.overlaps(Parts::BEYOND_CORE)
+        // A verdict that has read more than the core may differ between states with that core.
+        can_cache && !parts_read.overlaps(Parts::BEYOND_CORE)
     }
 }
 
@@ -356,25 +372,37 @@ fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2]
         ModelStep::Request { operation, .. } => Some(operation),
         _ => None,
     };
-    let is_down = matches!(
+    let goes_down = matches!(
         action.step,
         ModelStep::Crash { .. } | ModelStep::Halt { .. }
     );
 
-    let of_ghost = Observation::OfGhost(state.ghost.number(), reaction);
-    let flags = [is_down, action.answer_lost];
-    let of_clients = Observation::OfClients(state.history.number(), reaction, node, request, flags);
-    let concerns_clients = request.is_some() || is_down || action.has_answers();
+    let of_ghost = Observation::OfGhost {
+        ghost: state.ghost.number(),
+        reaction,
+    };
+    let of_clients = Observation::OfClients {
+        history: state.history.number(),
+        reaction,
+        node,
+        request,
+        goes_down,
+        answer_lost: action.answer_lost,
+    };
+    let concerns_clients = request.is_some() || goes_down || action.has_answers();
     [Some(of_ghost), concerns_clients.then_some(of_clients)]
 }
 
 /// Returns the facts about a reaction that decide which actions follow from it: whether it
 /// panicked, changed the node or violated a rule, and which operations it answers or refuses.
+/// `None` for a reaction without an effect.
 fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
     match reaction {
         AnyReaction::NoOp => None,
-        // The flags are: panicked, changed the node, violated a rule.
-        AnyReaction::Panic(_) => Some(([true, false, false], Vec::new())),
+        AnyReaction::Panic(_) => {
+            let (has_panicked, changed, breaks_rule) = (true, false, false);
+            Some(([has_panicked, changed, breaks_rule], Vec::new()))
+        }
         AnyReaction::Effect {
             changed,
             outputs,
@@ -384,7 +412,8 @@ fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
             let answers = outputs.iter().filter_map(AnyOutput::answer);
             let mut answers = Vec::from_iter(answers.map(|it| (it.operation, it.refuses)));
             answers.sort_unstable();
-            Some(([false, *changed, *breaks_rule], answers))
+            let has_panicked = false;
+            Some(([has_panicked, *changed, *breaks_rule], answers))
         }
     }
 }

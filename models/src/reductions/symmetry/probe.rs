@@ -5,9 +5,18 @@
 //! search has most calls cached, and gains. A small search spends its time on new calls, and would
 //! only get slower.
 //!
-//! So a search begins without symmetry. Once it has proved large, the `SymmetryProbe` takes a few
-//! random walks to test which pairs of nodes are interchangeable. The walks only choose the
-//! renamings, which the restarted search then verifies.
+//! So a search begins without symmetry, and a `SymmetryProbe` counts its states:
+//!
+//! 1. After a certain number of states, the search has proved large. The probe then tests which
+//!    pairs of nodes are interchangeable. For each pair, it takes a few random walks through the
+//!    model, and compares every step with that of the twin in which the two are swapped.
+//! 2. The nodes fall into classes. If n1 behaves differently, for example, the classes of three
+//!    nodes are `[n1]` and `[n2, n3]`. The *renamings* are the permutations within the classes.
+//! 3. If there is a renaming besides the identity, the probe stops the search. The caller takes the
+//!    renamings from `finding`, and starts again with them.
+//!
+//! The walks may miss a difference. That is safe, because they only choose the renamings, which the
+//! restarted search verifies as described above.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -24,19 +33,21 @@ use crate::engine::ThreadCache;
 use crate::reductions::HeldMessages;
 use crate::steps::model::AnyModel;
 
-/// The default number of states before the probe, which take about a sixth of a second. Raft gains
-/// from symmetry from twice this size.
+/// The default number of states before the probe, which take about a sixth of a second. For Raft,
+/// symmetry pays off in searches that have at least twice as many.
 pub(crate) const USUAL_STATES_BEFORE: u64 = 50_000;
 
 /// The number of random walks for a pair of nodes. Together, they take a few hundredths of a
 /// second.
 const WALKS: usize = 30;
+
+/// The most steps of one walk.
 const STEPS_MAX: usize = 60;
 
 /// Counts down the states of a search, and then looks for interchangeable nodes.
 pub(crate) struct SymmetryProbe {
     states_left: AtomicI64,
-    /// The renamings, or why there are none.
+    /// The renamings, or a difference between two nodes if no two are interchangeable.
     finding: OnceLock<Result<Vec<Renaming>, String>>,
 }
 
@@ -64,12 +75,12 @@ impl SymmetryProbe {
 
     /// Counts a state. When the countdown ends, stops the search if some nodes are interchangeable.
     pub(crate) fn count_state(&self, model: &AnyModel) {
-        // Threads share the counter, so a large search only reads it.
+        // All threads share the counter, and writes to it are slow. So read it first, and stop
+        // writing once the countdown is over. Only the thread that finds it at 0 runs the probe.
         let left = &self.states_left;
-        if left.load(Ordering::Relaxed) >= 0
-            && left.fetch_sub(1, Ordering::Relaxed) == 0
-            && self.finding.get_or_init(|| find_renamings(model)).is_ok()
-        {
+        let ends_countdown =
+            left.load(Ordering::Relaxed) >= 0 && left.fetch_sub(1, Ordering::Relaxed) == 0;
+        if ends_countdown && self.finding.get_or_init(|| find_renamings(model)).is_ok() {
             model.stats.set_stopped(true);
         }
     }
@@ -99,8 +110,8 @@ fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
     }
 
     let renamings = Renaming::within(&classes, model.start.size());
-    // Only the identity is left.
-    if renamings.len() == 1 {
+    let has_only_identity = renamings.len() == 1;
+    if has_only_identity {
         return Err(last_difference);
     }
     Ok(renamings)
@@ -108,12 +119,14 @@ fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
 
 /// Swaps two nodes on random walks, and returns the first difference that this makes.
 fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<String> {
-    // The walks need a cache of their own, because it stores the nodes in another form. So begin
-    // with a copy that has none.
+    // The walks need a cache of their own. A cache stores the nodes with their held messages in a
+    // certain order, and the walks may change that order below. So begin with a copy without a
+    // cache.
     let mut model = original.uncached();
-    // Leave out the liveness properties, whose searches are costly.
+    // Leave out the checks of liveness properties (`recoveries`), whose searches are costly.
     model.recoveries.clear();
-    // A copy resets this flag, but the walks must have the same steps as the search.
+    // With this flag, the network is a set, and keeps each message after its delivery. A copy
+    // resets the flag, but the walks must have the same steps as the search.
     model.is_network_set = original.is_network_set;
     // A node *holds* its messages until its disk write completes. A broadcast is ordered by the
     // receivers' names, so renamed nodes would differ unless the held messages are sorted.
@@ -121,6 +134,7 @@ fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<St
         HeldMessages::AsSent => HeldMessages::ByReceiver,
         sorted => sorted,
     };
+    // `interning` gives the copy its new cache.
     let threads = 1;
     let mut model = model.interning(threads);
 
@@ -137,8 +151,9 @@ fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<St
     symmetry.difference().map(str::to_owned)
 }
 
-/// Takes random steps. The model compares each judgement and each step with the twin's, and stops
-/// at a difference.
+/// Takes random steps from the start. The comparisons are a side effect: a model with a `symmetry`
+/// repeats each check of the properties (`judge`) and each step for the twin. At a difference, it
+/// records that in the `symmetry`, and stops.
 fn walk(model: &AnyModel, cache: &mut ThreadCache, random: &mut ChaCha8Rng) {
     let mut state = model.start.clone();
     for _ in 0..STEPS_MAX {

@@ -1,14 +1,18 @@
 //! A healed cluster that a test of liveness can drive: it sends requests, and lets time pass.
 //!
-//! After its faults, a simulation heals a *core* of the nodes, and runs a series of tests, its
-//! *stages* (`mod.rs`). Some of them, such as "a leader stays" and "memory does not grow", need
-//! many requests at times of their choice. Each gets a `CalmCluster`, which is a copy of its own.
+//! After its faults, a simulation heals some of the nodes, the *core*, and all others are gone.
+//! Then it runs a series of tests, its *stages* (`mod.rs`). The first two let the cluster complete
+//! an operation and finish its open work, after which the cluster is *settled*. Some later stages,
+//! such as "a leader stays" and "memory does not grow", need many requests at times of their
+//! choice. Each of these gets a `CalmCluster`: its own copy of the cluster, either as it was at the
+//! heal, or settled.
 //!
 //! A simulation usually has only a few dozen operations, its *plan*, because their history is
-//! checked. So a stage *repeats* them, outside the history. The system's properties know nothing of
-//! these requests and could fail on their effects, so they are not checked in the copy.
+//! checked. So a stage sends the same operations again and again, outside the history (`Repeats`).
+//! The system's properties know nothing of these requests and could fail on their effects, so they
+//! are not checked in the copy.
 //!
-//! A stage that does not get what it waits for has found a *stall*.
+//! A stage that does not get what it waits for has found a *stall*, a violation of liveness.
 
 use tribunal_machine::NodeId;
 
@@ -49,29 +53,30 @@ pub(super) enum StageEnd {
 pub(super) type StageResult<T = ()> = Result<T, StageEnd>;
 
 impl<'a> CalmCluster<'a> {
+    /// Copies the cluster `start` for one stage.
     pub(super) fn new(liveness: &'a LivenessPhase<'a>, start: &SimCluster) -> Self {
-        Self::with_clients(liveness, start, Repeats::default())
+        Self::copy_of(liveness, start, Repeats::default())
     }
 
     /// Returns an independent copy.
     pub(super) fn fork(&mut self) -> Self {
-        let clients = self.phase.repeats().clone();
-        Self::with_clients(self.liveness, &self.phase.world, clients)
+        let repeats = self.phase.repeats().clone();
+        Self::copy_of(self.liveness, &self.phase.world, repeats)
     }
 
-    fn with_clients(
+    fn copy_of(
         liveness: &'a LivenessPhase<'a>,
-        of: &SimCluster,
-        mut clients: Repeats,
+        original: &SimCluster,
+        mut repeats: Repeats,
     ) -> Self {
-        let mut world = of.unjudged_fork();
+        // An *unjudged* copy checks no properties.
+        let mut world = original.unjudged_fork();
         let core = core_or_all(&world, liveness.core);
-        // `Repeats` records the responses and each change of the leaders, so it needs the present
-        // ones.
-        clients.leaders = core.clone();
-        clients.leaders.retain(|node| world.leads(*node));
+        // `Repeats` also records each change of leader, so it must know who leads at the start.
+        repeats.leaders = core.clone();
+        repeats.leaders.retain(|node| world.leads(*node));
 
-        let phase = liveness.begin(world, RngStream::Calm, ClientLoad::Repeats(clients));
+        let phase = liveness.begin(world, RngStream::Calm, ClientLoad::Repeats(repeats));
         CalmCluster {
             liveness,
             phase,
@@ -105,6 +110,7 @@ impl<'a> CalmCluster<'a> {
     /// Lets time pass.
     pub(super) fn wait(&mut self, time: Micros) -> StageResult {
         let end = self.phase.now + time;
+        // Go on until `end`, even if no request is open.
         self.phase.repeats().is_awaiting = false;
         self.run_until(end)?;
         self.phase.now = end;
@@ -113,14 +119,18 @@ impl<'a> CalmCluster<'a> {
 
     /// Waits until every request is answered. Fails if the time limit of the stage passes first.
     pub(super) fn await_answers(&mut self) -> StageResult {
+        // Stop as soon as no request is open.
         self.phase.repeats().is_awaiting = true;
         self.run_until(self.phase.now + self.phase.conditions.duration)?;
 
         let Some(request) = self.phase.repeats().open.values().next().copied() else {
             return Ok(());
         };
-        let stall = overdue_answer(&self.phase, &self.core, request, "after the faults");
-        Err(stall.map_or(StageEnd::Excused, |stall| StageEnd::Stalled(stall.into())))
+        match overdue_answer(&self.phase, &self.core, request, "after the faults") {
+            Some(stall) => Err(StageEnd::Stalled(stall.into())),
+            // The system says that this client may wait forever.
+            None => Err(StageEnd::Excused),
+        }
     }
 
     fn run_until(&mut self, end: Micros) -> StageResult {
@@ -136,12 +146,14 @@ impl<'a> CalmCluster<'a> {
         }
     }
 
-    /// Ends the stage, and adds it to the simulation's `counts`. Returns its stall, if any. The
-    /// outer `None` means that the stage was stopped.
+    /// Ends the stage, and adds its counts to those of the simulation. Returns:
     ///
-    /// After a stall, the stage's events are added to `record`, so that the user can read how it
-    /// came about. `is_from_heal` is true if the stage began at the heal, and false if it began
-    /// after the first two stages.
+    /// - `None` if the simulation was stopped from outside.
+    /// - `Some(None)` if the stage has passed, or is excused.
+    /// - `Some(Some(stall))` otherwise. The stage's events are then added to `record`, so that the
+    ///   user can read how the stall came about.
+    ///
+    /// `is_from_heal` is true if this is a copy of the cluster at the heal, not of the settled one.
     pub(super) fn finish(
         self,
         result: StageResult,
@@ -157,8 +169,8 @@ impl<'a> CalmCluster<'a> {
         };
 
         if let Some(lines) = &mut record.lines {
-            // `record` has the events of the first two stages. They did not happen to this copy if
-            // it began at the heal.
+            // `record` has the events between the heal and the settled cluster. They did not happen
+            // to a copy from the heal.
             if is_from_heal {
                 lines.clear();
             }

@@ -6,13 +6,15 @@
 //! not in seven of eight seeds, to save time
 //! ```
 //!
-//! The first reason is the system's, its *exemption*. The second is the simulator's own.
+//! The first reason is the system's, its *exemption*. The second is the simulator's own. `TALLIES`
+//! has one entry for each such line. The code says *judged* for "checked".
 //!
-//! The counts travel in `Counts::goals`, a map of counters by name. It is used twice:
+//! The numbers travel in `Counts::goals`, a map from a name to a description (`about`) and a number
+//! of seeds (`runs`). That map is used twice:
 //!
-//! 1. A seed that checks a property *reaches* that property's goal, which adds 1 to a counter.
-//! 2. After all seeds, `add_tallies` stores each line's count and exemption there too, under the
-//!    name of the line. `judged_seeds` reads them back for the report.
+//! 1. A seed that checks a property *reaches* that property's goal, which adds 1 to its number.
+//! 2. After all seeds, `add_tallies` adds an entry for each line, under the name of the line. Its
+//!    `about` is the exemption. `judged_seeds` reads these entries back for the report.
 
 use crate::definition::system::{
     Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
@@ -51,13 +53,13 @@ struct Tally {
     /// count is [`Counts::healed`]: the seeds whose healed nodes completed an operation.
     goal: Option<&'static str>,
     /// The simulator's reason to skip a seed. It follows "not".
-    left_out: Option<&'static str>,
+    simulators_reason: &'static str,
     /// The system's reason to skip a seed, if the system names none itself. It follows "not" too.
-    exemption: &'static str,
+    default_exemption: &'static str,
 }
 
 /// The reason for the slow checks, which only every eighth seed has.
-const NOT_THOROUGH: Option<&str> = Some("in seven of eight seeds, to save time");
+const NOT_THOROUGH: &str = "in seven of eight seeds, to save time";
 
 /// The goal that counts the seeds whose history was judged only in part.
 pub(in crate::simulate) const UNJUDGED_HISTORY: (&str, &str) = (
@@ -71,15 +73,15 @@ const TALLIES: [Tally; 7] = [
         name: PROGRESS,
         property: PROGRESS,
         goal: None,
-        left_out: Some("where clients had no operation left"),
-        exemption: "where the system promises no progress",
+        simulators_reason: "where clients had no operation left",
+        default_exemption: "where the system promises no progress",
     },
     Tally {
         name: "A Healed Core Makes Progress, with nodes down",
         property: PROGRESS,
         goal: Some(progress::WITH_NODES_DOWN.0),
-        left_out: Some("where a seed heals all nodes"),
-        exemption: "where the system needs more nodes",
+        simulators_reason: "where a seed heals all nodes",
+        default_exemption: "where the system needs more nodes",
     },
     Tally {
         name: TAKES_WRITES,
@@ -88,36 +90,36 @@ const TALLIES: [Tally; 7] = [
         // A seed *borrows* settings if it takes their values from the system's searches, and the
         // system's promise may not hold for those. All seeds with an even number of nodes are
         // checked, because only there can half of the nodes block the others.
-        left_out: Some("with two nodes or borrowed settings, nor in most seeds of odd size"),
-        exemption: "where the system does not promise it",
+        simulators_reason: "with two nodes or borrowed settings, nor in most seeds of odd size",
+        default_exemption: "where the system does not promise it",
     },
     Tally {
         name: LEFT_BEHIND,
         property: LEFT_BEHIND,
         goal: Some(progress::SETTLES.0),
-        left_out: Some("where nothing was open"),
-        exemption: "where the system names nothing to finish",
+        simulators_reason: "where nothing was open",
+        default_exemption: "where the system names nothing to finish",
     },
     Tally {
         name: "Whoever Asks Is Answered, for new requests",
         property: IS_ANSWERED,
         goal: Some(answers::ALL_ANSWER.0),
-        left_out: NOT_THOROUGH,
-        exemption: "where the system may keep a client waiting",
+        simulators_reason: NOT_THOROUGH,
+        default_exemption: "where the system may keep a client waiting",
     },
     Tally {
         name: LEADER_STAYS,
         property: LEADER_STAYS,
         goal: Some(leaders::WATCHED.0),
-        left_out: NOT_THOROUGH,
-        exemption: "without a leader that must stay",
+        simulators_reason: NOT_THOROUGH,
+        default_exemption: "without a leader that must stay",
     },
     Tally {
         name: STATE_IS_BOUNDED,
         property: STATE_IS_BOUNDED,
         goal: Some(leaks::MEASURED.0),
-        left_out: NOT_THOROUGH,
-        exemption: "where the system may grow or keep a client waiting",
+        simulators_reason: NOT_THOROUGH,
+        default_exemption: "where the system may grow or keep a client waiting",
     },
 ];
 
@@ -148,7 +150,7 @@ pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
     // The other properties are about requests, so they need clients.
     let applies = |it: &&Tally| spec.clients != Clients::None || it.property == LEFT_BEHIND;
     for tally in TALLIES.iter().filter(applies) {
-        let about = (spec.exemption)(tally.property).unwrap_or(tally.exemption);
+        let about = (spec.exemption)(tally.property).unwrap_or(tally.default_exemption);
         let runs = tally.judged(counts);
         counts.goals.insert(tally.name, GoalCount { about, runs });
     }
@@ -161,11 +163,9 @@ pub(in crate::simulate) fn judged_seeds(counts: &Counts, seeds: u64) -> Vec<Judg
         let Some(&GoalCount { about, runs }) = counts.goals.get(tally.name) else {
             continue;
         };
-        let exemption = match tally.left_out {
-            _ if runs == seeds => None,
-            Some(left_out) => Some(format!("{about}; not {left_out}")),
-            None => Some(about.to_owned()),
-        };
+        let were_some_skipped = runs != seeds;
+        let exemption =
+            were_some_skipped.then(|| format!("{about}; not {}", tally.simulators_reason));
         all.push(JudgedSeeds {
             name: tally.name,
             judged: runs,

@@ -6,8 +6,15 @@
 //! refuse it. This stage covers the time before that: the node starts with an empty folder, and
 //! reaches no peer.
 //!
-//! Only a system whose [`FolderGuard`] promises to serve nobody then is checked. The properties
-//! about disks are not checked here, because the empty disk would violate them.
+//! Each system declares with a [`FolderGuard`] what happens in that time:
+//!
+//! | guard | promise | this stage |
+//! |---|---|---|
+//! | `OnlyPeers`, `Off` | none | is skipped |
+//! | `HoldsClients` | the server passes no request to the state machine | passes without a step |
+//! | `NeedsPeers` | the protocol serves no client without a peer | tests that |
+//!
+//! The properties about disks are not checked here, because the empty disk would violate them.
 
 use tribunal_machine::folders::FolderGuard;
 
@@ -43,14 +50,12 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
     };
 
     let guard = calm.phase.world.model.system.folder_guard(node);
-    // These two guards let the node answer clients.
     if matches!(guard, FolderGuard::OnlyPeers | FolderGuard::Off) {
         return Ok(());
     }
 
-    // With some guards, a server refuses all clients until a peer has accepted it. The state
-    // machine then gets no request, so there is nothing to simulate.
-    if !empty_folder().holds_clients(guard) {
+    let server_refuses_clients = empty_folder().holds_clients(guard);
+    if !server_refuses_clients {
         // The other nodes play no part, and their steps would only take time.
         for peer in calm.phase.world.state.nodes().filter(|peer| *peer != node) {
             calm.phase.faults.mark_gone(peer);
@@ -60,7 +65,8 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
 
         for _ in 0..TIMEOUTS {
             if let Some(operation) = calm.draw_operation() {
-                // Send the operation outside the clients' history. `repeats()` has the results.
+                // `repeat` sends an operation without adding it to the clients' history.
+                // `repeats()` below tells whether any such request has succeeded.
                 calm.phase.repeat(operation, node);
             }
             calm.wait(calm.timeouts(1))?;

@@ -18,10 +18,17 @@
 //! | a leader stays | when settled | thorough | `leaders.rs` |
 //! | a node's state does not grow | when settled | thorough | `leaks.rs` |
 //! | a node that has lost its data serves no client | when settled | thorough | `lone_node.rs` |
-//! | a majority takes a write in a partial partition | at the heal, or when settled | last | `partial.rs` |
+//! | a majority takes a write in a partial partition | at the heal, or when settled | `is_last` | `partial.rs` |
 //!
 //! The stages marked *thorough* take a few times as long as the rest of a simulation, so only some
-//! simulations have them. They send their own requests, on a `CalmCluster`.
+//! simulations have them. They send their own requests, on a `CalmCluster`: a copy of the cluster
+//! without faults.
+//!
+//! A `SimPhase` is not such a liveness phase. It is one event loop in virtual time, with its
+//! cluster (`world`), and a stage runs in one.
+//!
+//! After a violation, the simulator *shortens* the counterexample. It leaves out steps before the
+//! heal, and repeats this phase to see whether the violation remains.
 
 mod answers;
 mod calm;
@@ -53,7 +60,8 @@ use super::seed::Keeping;
 use super::swarm::SwarmConfig;
 use super::world::SimCluster;
 
-/// The liveness phase. It depends only on its first state, so shortening can repeat it.
+/// The settings of the liveness phase. With these, its course depends only on the state at the
+/// heal, so it can be repeated for each shorter counterexample.
 pub(super) struct LivenessPhase<'a> {
     pub(super) seed: u64,
     /// The delays and faults of the simulation. Each stage derives its own from them, without
@@ -71,11 +79,12 @@ pub(super) struct LivenessPhase<'a> {
     /// The violated property, while its counterexample is shortened. The phase then runs after each
     /// shorter candidate, so it skips the stages that cannot find this violation.
     pub(super) shortened_property: Option<&'static str>,
+    /// Returns true once the simulation must stop without a result.
     pub(super) stopped: &'a dyn Fn() -> bool,
 }
 
-/// An event loop with the counts and the record of the phase, and the stall, if any. A violated
-/// invariant is in the loop's `world.broken` instead.
+/// The result of some stages: the event loop, which has their counts and their record of steps, and
+/// the stall, if any. A violated invariant is in the loop's `world.broken` instead.
 pub(super) type LivenessResult = (SimPhase, Option<Stall>);
 
 /// A stage of a thorough phase.
@@ -137,9 +146,9 @@ impl LivenessPhase<'_> {
                 lone_node::ask_node_without_folder,
             ),
         ];
-        // While a counterexample to one of the following properties is shortened, only its own
-        // stage is needed. Some of them have none here, which leaves nothing to run. A missing
-        // response or a panic is not in this list, because any stage can find those.
+        // While a counterexample is shortened, run only the stage for its property. For `PROGRESS`,
+        // `LEFT_BEHIND` and `TAKES_WRITES`, that stage is not a thorough one, so none runs here.
+        // For a missing response or a panic, all stages run, because each of them can find those.
         if let Some(
             only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES
             | SERVES_NOBODY),
@@ -163,13 +172,13 @@ impl LivenessPhase<'_> {
     /// Starts the event loop of a stage, without faults. The nodes that were not healed are gone.
     /// `load` says what the clients do.
     fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> SimPhase {
-        let others = self.others(&world);
+        let unhealed_nodes = self.unhealed_nodes(&world);
         let rng = SimRng::new(self.seed, stream);
         let conditions = self
             .conditions
             .fault_free(world.model.system.longest_wait());
         let mut phase = SimPhase::new(world, conditions, rng, load);
-        for node in others {
+        for node in unhealed_nodes {
             phase.faults.mark_gone(node);
         }
         phase.record = self.keeping.empty_record();
@@ -177,7 +186,7 @@ impl LivenessPhase<'_> {
     }
 
     /// Returns the nodes that are not healed.
-    fn others(&self, world: &SimCluster) -> Vec<NodeId> {
+    fn unhealed_nodes(&self, world: &SimCluster) -> Vec<NodeId> {
         let healed = core_or_all(world, self.core);
         let all = world.state.nodes();
         all.filter(|node| !healed.contains(node)).collect()

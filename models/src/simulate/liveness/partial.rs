@@ -5,8 +5,9 @@
 //! votes that it cannot use. Links are cut in both directions, and mostly the leader is outside the
 //! majority.
 //!
-//! After its faults, a simulation heals the cluster, and runs a series of tests, its *stages*. This
-//! is the last one. It runs on a `CalmCluster`, a copy of the healed cluster:
+//! To test liveness, a simulation heals its cluster and runs a `LivenessPhase`, which consists of
+//! several *stages*. This is the last stage. It runs on a `CalmCluster`, a copy of the healed
+//! cluster:
 //!
 //! 1. Cut the links, and wait until the nodes have noticed.
 //! 2. Send a write again and again, until it succeeds.
@@ -15,9 +16,9 @@
 //! Each write gets ten times the time limit of the other stages. So a *stall*, a write that never
 //! succeeds, means that the cluster is blocked and not only slow.
 //!
-//! The writes are *repeats*: they stay outside the clients' history, so no safety property is
-//! checked. `repeats()` has what these clients have seen: the open requests, any success, and the
-//! present leaders.
+//! The stage repeats one of the simulation's planned writes. These requests stay outside the
+//! history, so only the arrival of a successful response counts. `repeats()` keeps track of them:
+//! it has the open requests, a flag for any success, and the present leaders.
 
 use std::time::Duration;
 
@@ -59,12 +60,13 @@ const TIMEOUTS_BEFORE_FIRST_WRITE: u64 = 2;
 /// only when the other nodes have timed out again.
 const TIMEOUTS_BEFORE_SECOND_WRITE: u64 = 4;
 
-/// The rate of requests. A leader may be in office only between two attempts of a rival, so clients
-/// must be quicker.
+/// The number of requests in one election timeout. A rival outside the majority can depose each
+/// leader at its next timeout. A write must get through in between, so requests come more often
+/// than that.
 const REQUESTS_PER_TIMEOUT: u64 = 4;
 
 /// The number of election timeouts after which clients give up their open requests.
-const CLIENT_TIMEOUT: u64 = 8;
+const TIMEOUTS_UNTIL_CLIENTS_GIVE_UP: u64 = 8;
 
 /// The factor on the usual time limit, since a protocol may need luck with its timers to get past a
 /// rival.
@@ -119,7 +121,8 @@ impl LivenessPhase<'_> {
         let is_promised = world.model.system.survives_partial_partitions()
             && !self.conditions.has_unusual_settings
             && majority(size) < size;
-        // A simulation tests recovery several times. Only the last test has this stage.
+        // A simulation may also interrupt its faults for a liveness phase. Only the phase after the
+        // last fault has this stage.
         self.is_last
             && is_wanted
             && is_promised
@@ -131,6 +134,8 @@ impl LivenessPhase<'_> {
 struct PartialPartition {
     /// The majority whose nodes all reach each other.
     connected: Vec<NodeId>,
+    /// The links that are cut. Each has an *outsider*, a node outside the majority, at its first
+    /// end.
     cut: Vec<(NodeId, NodeId)>,
 }
 
@@ -163,34 +168,36 @@ impl PartialPartition {
     /// Cuts the links in `calm`, a copy of the healed cluster, and waits for two writes.
     fn await_writes(&self, calm: &mut CalmCluster<'_>) -> StageResult {
         self.require_promise(calm)?;
-        // The plan lists the simulation's operations. Without a write in it, there is nothing to
-        // test.
+        // The plan lists the simulation's operations, and any write among them will do. Without
+        // one, there is nothing to test.
         let plan = &calm.phase.world.model.plan;
-        let write = plan.iter().rposition(|operation| !operation.read);
-        let write = write.ok_or(StageEnd::Excused)?;
+        let write_index = plan.iter().rposition(|operation| !operation.read);
+        let write_index = write_index.ok_or(StageEnd::Excused)?;
 
         for (one, other) in &self.cut {
             calm.phase.faults.sever(*one, *other);
         }
         calm.phase.record_line(&self.describe());
-        for pause in [TIMEOUTS_BEFORE_FIRST_WRITE, TIMEOUTS_BEFORE_SECOND_WRITE] {
-            calm.wait(calm.timeouts(pause))?;
-            self.await_write(calm, write)?;
+        for timeouts in [TIMEOUTS_BEFORE_FIRST_WRITE, TIMEOUTS_BEFORE_SECOND_WRITE] {
+            calm.wait(calm.timeouts(timeouts))?;
+            self.await_write(calm, write_index)?;
         }
 
         calm.phase.counts.reach(PARTITIONED);
         Ok(())
     }
 
-    fn await_write(&self, calm: &mut CalmCluster<'_>, write: usize) -> StageResult {
+    /// Sends the planned write with this index again and again, until it succeeds or the time is
+    /// up.
+    fn await_write(&self, calm: &mut CalmCluster<'_>, write_index: usize) -> StageResult {
         calm.phase.repeats().has_succeeded = false;
         let limit = time_limit(calm);
         let pause = calm.timeouts(1) / REQUESTS_PER_TIMEOUT;
         for attempt in 0..limit / pause {
-            if attempt.is_multiple_of(CLIENT_TIMEOUT * REQUESTS_PER_TIMEOUT) {
+            if attempt.is_multiple_of(TIMEOUTS_UNTIL_CLIENTS_GIVE_UP * REQUESTS_PER_TIMEOUT) {
                 calm.phase.repeats().open.clear();
             }
-            self.request(calm, write);
+            self.request(calm, write_index);
             calm.wait(pause)?;
 
             if calm.phase.repeats().has_succeeded {
@@ -224,7 +231,7 @@ impl PartialPartition {
 
     /// Sends the write to each leader, even one outside the majority, which may still reach a
     /// quorum. Without leaders, asks a random node of the majority.
-    fn request(&self, calm: &mut CalmCluster<'_>, write: usize) {
+    fn request(&self, calm: &mut CalmCluster<'_>, write_index: usize) {
         let live = calm.live_nodes();
         let mut nodes = calm.phase.repeats().leaders.clone();
         nodes.retain(|node| live.contains(node));
@@ -236,7 +243,7 @@ impl PartialPartition {
             // Keep at most one request open at each node.
             let mut open = calm.phase.repeats().open.values();
             if open.all(|(_, asked)| *asked != node) {
-                calm.phase.repeat(write, node);
+                calm.phase.repeat(write_index, node);
             }
         }
     }

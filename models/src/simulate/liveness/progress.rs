@@ -57,7 +57,10 @@ impl LivenessPhase<'_> {
             return self.settle(phase);
         }
 
-        phase.run_to_end(self.stopped).then_some(())?;
+        let is_stopped = !phase.run_to_end(self.stopped);
+        if is_stopped {
+            return None;
+        }
         if phase.world.broken.is_some() {
             return Some((phase, None));
         }
@@ -83,18 +86,21 @@ impl LivenessPhase<'_> {
             return Some((phase, None));
         }
 
-        // Give this stage its own time limit. That also ends the outage of the nodes outside the
-        // core.
+        // Reset the time to 0, so that this stage has its own limit. `restart_clock` also clears
+        // all faults, so the nodes outside the core run again.
         phase.restart_clock();
         // The report of a stall shows the last messages. Forget those of the first stage.
         phase.record.messages = self.keeping.empty_record().messages;
         // The other nodes have work to finish too, such as a leader that must notice that it is cut
         // off. So they run, but cannot reach anyone.
-        for node in self.others(&phase.world) {
+        for node in self.unhealed_nodes(&phase.world) {
             phase.faults.isolate(node);
         }
         phase.counts.reach(SETTLES);
-        phase.run_to_end(self.stopped).then_some(())?;
+        let is_stopped = !phase.run_to_end(self.stopped);
+        if is_stopped {
+            return None;
+        }
 
         if phase.world.broken.is_some() || phase.is_done() {
             return Some((phase, None));
@@ -120,10 +126,12 @@ fn no_progress(phase: &SimPhase, core: &[NodeId]) -> Stall {
         silence_hint(phase, core),
     );
 
+    // The stall names a node that owes a client a response, if there is one.
     let owing = phase.world.owed_answer(core).map(|(_, node)| node);
     Stall::new(phase, Violation::new(PROGRESS, why), owing)
 }
 
+/// Describes the stall if the nodes of `core` still have unfinished work.
 fn left_behind(phase: &SimPhase, core: &[NodeId]) -> Option<Stall> {
     let left = phase.world.left_behind(core).err()?;
     let (names, bound) = (names_of(core), time_limit(phase));
@@ -137,8 +145,8 @@ fn left_behind(phase: &SimPhase, core: &[NodeId]) -> Option<Stall> {
 fn only_straggler(world: &SimCluster, core: &[NodeId]) -> Option<NodeId> {
     let is_straggler = |node: &NodeId| {
         let rest: Vec<NodeId> = core.iter().copied().filter(|other| other != node).collect();
-        // Removing the node proves nothing if the rest need not make progress. The system may
-        // accept any state of such a rest, such as a minority.
+        // The rest must still be a core that has to make progress. Of a minority, for example, the
+        // system may demand nothing, so any state would pass.
         world.model.system.must_progress(&world.state, &rest) && world.left_behind(&rest).is_ok()
     };
     let stragglers: Vec<NodeId> = core.iter().copied().filter(is_straggler).collect();
