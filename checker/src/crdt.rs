@@ -191,7 +191,7 @@ fn last_update<S: Crdt>(keys: &OpsByKey<'_, S>) -> Option<u64> {
 
 /// The rule that distinguishes the final reads of a history from its other reads.
 struct FinalReadRule {
-    /// Final reads begin after this event.
+    /// Final reads begin after the event with this index. `None` if no update has completed.
     after: Option<u64>,
     candidates: Candidates,
 }

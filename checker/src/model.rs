@@ -126,9 +126,10 @@ impl ModelSpec {
     /// Returns the keys on which some node may still have to catch up. A run asks this after its
     /// final reads, to decide whether to wait and repeat them.
     ///
-    /// Such a key has no known linearization if its final reads must be current, but is not refuted
-    /// if they may lag too. The list is empty if the history is valid. It is also empty if lag
-    /// cannot explain a violation, because waiting would not help.
+    /// The history is checked twice. The first check requires the final reads to be current, and
+    /// the keys for which it finds no order are the result. The second lets the final reads of
+    /// these keys be stale. If it still refutes one, waiting would not help, and the result is
+    /// empty. It is also empty for a valid history.
     ///
     /// # Errors
     ///

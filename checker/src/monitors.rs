@@ -16,11 +16,11 @@
 //! | module | object | qualifies if | time |
 //! |---|---|---|---|
 //! | [`queue`] | FIFO queue, with peeks | values are distinct | O(n log n) |
-//! | [`stack`] | LIFO stack, with peeks | values are distinct | O(n log n); see there for peeks |
+//! | [`stack`] | LIFO stack, with peeks | values are distinct | O(n log n) without peeks |
 //! | [`priority_queue`] | priority queue, with peeks | few values are equal; with peeks, none | O(n log n) |
 //! | [`set`] | set | every add and remove says whether it did something | O(n log n) |
 //! | [`growing_set`] | set that is read whole | nothing is removed | O(n log n) and the size of the reads |
-//! | [`bounds`] | counter of any kind | a returned value is out of bounds; it only refutes | O(n log n) |
+//! | [`bounds`] | counter of any kind | it can refute: a returned value is too high or too low for any order | O(n log n) |
 //! | [`counter`] | counter that goes one way | all steps are equal | O(n log n) |
 //! | [`log`] | append-only list that is read whole | always | O(n log n) and what is read |
 //!
@@ -164,10 +164,12 @@ impl<O> Interval<O> {
         }
     }
 
+    /// The time of the invocation.
     fn from(&self) -> Time {
         self.invoked.into()
     }
 
+    /// The time of the completion, or `NEVER` if the outcome is unknown.
     fn until(&self) -> Time {
         self.completed.map_or(NEVER, Time::from)
     }

@@ -82,7 +82,8 @@ pub fn brief(value: &Value) -> String {
         other => escape::brief(other),
     };
 
-    // A long list is cut at its front, perhaps in the middle of an element. Leave that element out.
+    // `escape::brief` cuts a long list at its front, and puts `..` there. That may be in the middle
+    // of an element, so leave that element out.
     match (value, text.split_once(',')) {
         (Value::List(_), Some((first, rest))) if first.starts_with("..") => format!("[…,{rest}"),
         _ => text,
@@ -119,7 +120,7 @@ impl Witness {
     }
 }
 
-/// A violation that was found in the operations on one key.
+/// A violation that was found in the operations on one key. With that key, it becomes a `Witness`.
 pub(crate) struct Breach<'a> {
     pub(crate) property: &'static str,
     /// The violation in one sentence.

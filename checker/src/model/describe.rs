@@ -1,4 +1,17 @@
-//! Describes the calls, states and refutations of a model, in the terms of its author.
+//! Writes the sentences of a report on a user's *model*: a sequential specification that is a
+//! program of its own, for example in Python. The sentences use the author's names for operations
+//! and parameters.
+//!
+//! The functions at the top format single things: calls, values and states, and the reasons for an
+//! unknown verdict. `Refusal` combines them into the explanation of a violation:
+//!
+//! ```text
+//! `seats()` returned 3, but the model says 2; its state was {"free":2}. That response was possible
+//! until `hold(seat=1, customer=c39)` (#4)
+//! ```
+//!
+//! A model may allow several outcomes of a call. So after some calls, it is in one of a set of
+//! *possible states*.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,10 +37,13 @@ const STATE_MAX: usize = 240;
 /// The maximum number of responses that a sentence lists.
 const ANSWERS_MAX: usize = 4;
 
+/// The advice after a check that has reached a limit.
 pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
     responses depend on, and if each key has fewer operations (--ops-per-key of a run) and fewer \
     clients at once";
 
+/// The reminder after a model has failed with an error, perhaps in a state that its author did not
+/// expect.
 pub(super) const EVERY_STATE: &str =
     "the search also tries orders that never happened, so an operation must work in every state";
 
@@ -72,11 +88,12 @@ pub(super) fn value_text(value: &Value) -> String {
     }
 }
 
-/// Formats a state that [`states_value`] returned.
+/// Formats the state in a counterexample, where [`states_value`] has already made it a value.
 pub(crate) fn shown_state_text(state: &Value) -> String {
     shorten(&state.to_text(), STATE_MAX)
 }
 
+/// Formats a single state.
 pub(super) fn state_text(state: &ModelState) -> String {
     shown_state_text(&state_value(state))
 }
@@ -99,6 +116,7 @@ fn state_value(state: &ModelState) -> Value {
     serde_json::from_str(state.text()).unwrap_or_else(|_| Value::from(state.text()))
 }
 
+/// Formats a part of a response that the model has asked for, as a further line of an error.
 pub(super) fn part_line(part: &AnswerPart) -> String {
     let path: Vec<String> = part.path.iter().map(|step| format!("[{step}]")).collect();
     format!("\n  response{}: {}", path.concat(), value_text(&part.value))
@@ -124,6 +142,7 @@ pub(super) fn reply_text(reply: &Reply) -> String {
     text
 }
 
+/// Returns the reason why a step of the model could not be computed, which makes a verdict unknown.
 pub(super) fn doubt_text(doubt: Doubt) -> String {
     match doubt {
         Doubt::ModelFailed => "the model failed".to_owned(),
@@ -139,8 +158,9 @@ pub(super) fn doubt_text(doubt: Doubt) -> String {
     }
 }
 
-/// Names the undecided key with the most changes of unknown outcome. Returns `None` unless that key
-/// belongs to a model, and has at least two such changes.
+/// Names the key that is the likeliest cause of an unknown verdict: the one with the most updates
+/// of unknown outcome, since the search must try their combinations. Considers only keys that a
+/// model checks. Returns `None` unless that key has a name, and at least two such updates.
 pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -> Option<String> {
     let unknown_calls = |key: &KeyHistory| {
         let changes = key
@@ -165,10 +185,13 @@ pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -
 /// A response that the model gives in none of the possible states. It displays as the sentence that
 /// explains the violation.
 pub(super) struct Refusal<'a> {
+    /// All operations of the model. A call names its operation by an index into this list.
     pub(super) operations: &'a [ModelOperation],
+    /// The call, with the response that the server gave.
     pub(super) class: &'a ClassKey,
     /// The model's responses in those states.
     pub(super) expected: Vec<Value>,
+    /// The possible states before the call.
     pub(super) states: &'a [Arc<ModelState>],
     /// True if the call was allowed to return an earlier state.
     pub(super) is_stale: bool,
@@ -178,9 +201,10 @@ pub(super) struct Refusal<'a> {
     pub(super) turning_point: Option<TurningPoint<'a>>,
 }
 
-/// The call before which a refused response was last possible.
+/// The call that made a refused response impossible. Just before it, the model still gave that
+/// response.
 pub(super) struct TurningPoint<'a> {
-    /// The call's position in the longest order, counted from 1.
+    /// The call's position, counted from 1, in the longest valid order that the search has found.
     pub(super) number: usize,
     pub(super) class: &'a ClassKey,
 }
@@ -216,6 +240,7 @@ impl Refusal<'_> {
         Some(differences.min()?.words)
     }
 
+    /// Writes the server's response, the model's responses, and its state.
     fn write_whole_values(&self, f: &mut fmt::Formatter<'_>, call: &str) -> fmt::Result {
         match &self.class.answer {
             Answer::Known(answer) => write!(f, "`{call}` returned {}", value_text(answer))?,
@@ -286,6 +311,8 @@ impl fmt::Display for Refusal<'_> {
             return Ok(());
         }
 
+        // A `StaleRead` may return the response of any earlier state, unless it is a final read.
+        // Say which of the two rules applied.
         if self.is_stale {
             return write!(f, ". No earlier state gives that response either");
         }

@@ -1,4 +1,19 @@
-//! The trait [`Model`], and its types.
+//! The trait [`Model`], through which the checker consults a sequential specification that is only
+//! known at run time, such as a user's program in another language.
+//!
+//! The checker keeps the states. It sends a state and an operation in a `StepRequest`, and the
+//! model's *reply* lists the outcomes that a correct object may have. A *response* is the result
+//! that a client gets from the server. Names in the code call it an `answer`.
+//!
+//! A model cannot predict everything, such as an id that the server chooses. It then asks for that
+//! part of the recorded response, and gets the request again:
+//!
+//! ```text
+//! request  state [], create "a", no parts
+//! reply    Ask(["id"])
+//! request  state [], create "a", the part at ["id"] is 7
+//! reply    Outcomes: state [[7, "a"]] with the response {"id": 7}
+//! ```
 
 use std::hash::{Hash, Hasher};
 
@@ -60,8 +75,9 @@ pub enum Access {
     Read,
     /// The operation changes nothing, and may return the response of any earlier state.
     StaleRead,
-    /// The operation changes nothing, and may return anything until the system has settled. Only
-    /// each node's last read that the history marks as final is checked.
+    /// The operation changes nothing, and is only eventually consistent. Most such reads may return
+    /// anything. A history marks a read as *final* if it came after the system had settled, and
+    /// only the last final read of each node is checked.
     Eventually,
 }
 
@@ -105,9 +121,10 @@ impl ModelState {
         self.saved.as_deref()
     }
 
-    /// Returns the approximate size in bytes, including the headers of its three allocations.
+    /// Returns the approximate memory use in bytes, for a state that is kept in an `Arc`.
     pub(super) fn bytes(&self) -> usize {
-        // The second `size_of` is a rough allowance for those headers.
+        // The second `size_of` is a rough allowance for the headers of three allocations: the `Arc`
+        // and the two texts.
         2 * size_of::<ModelState>() + self.text.len() + self.saved().map_or(0, str::len)
     }
 }
@@ -138,7 +155,7 @@ pub struct StepRequest<'a> {
     /// The parts of the response that the model has asked for. A model asks for a part that it
     /// cannot predict, such as an id that the server chose.
     pub parts: &'a [AnswerPart],
-    /// True if the request is sent again to see whether the reply is the same.
+    /// True if the request is sent again only to test that the model is deterministic.
     pub is_repeat: bool,
 }
 

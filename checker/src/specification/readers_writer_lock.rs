@@ -111,7 +111,8 @@ impl Specification for ReadersWriterLock {
         let (from, to) = match call {
             // Changes nothing, and is possible in every state except `FREE`.
             ReadAcquire if is_refused => return Effect::Avoid(FREE),
-            // Changes nothing, and is possible in two states. An effect can name only one.
+            // Changes nothing, and is possible in `FREE` and in `Writer`. `Observe` can name only
+            // one state, so it names none.
             ReadRelease if is_refused => return Effect::Observe(None),
             // Possible in every state, with a result that depends on the number of readers.
             ReadAcquire | ReadRelease if returned.is_none() => return Effect::Total,

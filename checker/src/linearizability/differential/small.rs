@@ -1,11 +1,12 @@
 //! Compares the engines with brute force, on small random histories. An *engine* is one of the
 //! algorithms that decide whether the calls on an object have a linearizable order.
 //!
-//! `guessed` generates a history with random responses. `right` generates a linearizable history of
-//! a register; with 0 as the number of values, it writes each value only once. `corrupt` gives one
-//! read a random response. `spoil` changes a response, moves an event or removes a call.
+//! The histories come from two kinds of generators:
 //!
-//! Each test takes `part`, and checks one in `part` of its histories.
+//! - `guessed` and its variants give every call a random response.
+//! - `right` and `right_growing` generate a linearizable history, which is then damaged. `corrupt`
+//!   gives one read a random response. `spoil` changes a response, moves an event or removes a
+//!   call.
 
 use super::super::limiter::Limiter;
 use super::brute_force::brute_force;
@@ -123,6 +124,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
 /// Checks a corrupted history. It was valid before the corruption, and may still be.
 fn judge_spoiled(random: &mut Random) -> bool {
     let shape = any_shape(random);
+    // With 0 as the number of values, each value is written only once.
     let values = [0, 2, 3, 4][random.below(4) as usize];
     let mut calls = right(random, shape, values);
     let register = TestRegister { initial: 0 };
@@ -163,8 +165,8 @@ fn judge_all(seed: u64, of_each: usize) {
     }
 }
 
-/// A failed cas may need a write of the very value that it avoids, so that a call of unknown
-/// outcome can then change it.
+/// `cas 0 0` fails, so the register must not hold 0 then. Yet the only valid order puts a write of
+/// 0 before it: `write 0`, the `cas 0 1` of unknown outcome, the failed cas, and the read of 1.
 #[test]
 fn a_write_of_what_is_avoided_may_be_of_use() {
     let cas = |from, to, invoked, completed| TestCall {
@@ -189,6 +191,7 @@ fn a_write_of_what_is_avoided_may_be_of_use() {
     assert!(assert_judged_right(&TestRegister { initial: 0 }, &calls));
 }
 
+/// Checks one in `part` of the `HISTORIES`.
 fn random_histories_are_judged_as_by_brute_force(part: usize) {
     judge_all(1, HISTORIES.div_ceil(part * KINDS.len()));
 }

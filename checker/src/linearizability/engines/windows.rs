@@ -7,7 +7,8 @@
 //!
 //! - The object may be in any state at its beginning.
 //! - The calls that lie within it are *needed*: an order must contain them.
-//! - The calls that cross an edge are optional. So are all earlier calls with unknown outcome.
+//! - The calls that cross an edge are optional. A call with unknown outcome never ends, so
+//!   every earlier one is among them.
 //!
 //! ```text
 //! write 3     |--------------|                     optional
@@ -17,6 +18,9 @@
 //! cas 3 4                  |------------|          optional
 //! window           [--------------]
 //! ```
+//!
+//! This window has no order, whatever the register held before: 2 overwrites 1, and no optional
+//! call writes 1 again.
 //!
 //! **A window without an order refutes the history.** Suppose that the history has an order, so
 //! that each call takes effect at a point in its interval. The calls whose points lie in the window
@@ -89,8 +93,8 @@ impl TimeWindow {
     }
 
     /// Returns whether this window of `calls` has no order. Returns `None` if the moves or
-    /// `limiter` run out first, or the calls support no windows. Subtracts the moves that it makes
-    /// from `moves`.
+    /// `limiter` run out first, or `supports_windows` refuses the calls. Subtracts the moves that
+    /// it makes from `moves`.
     pub(crate) fn is_refuted(
         &self,
         object: &Arc<Object>,
@@ -116,10 +120,10 @@ impl TimeWindow {
 
 /// Returns whether a window of these calls can start in "any state".
 ///
-/// The search needs a short list of start states. If each call tells at most one state from all
-/// others, as a read of a register does, the list has those states, and one that stands for the
-/// rest. A call with `Visibility::Any`, such as an append, may depend on any state, so no list is
-/// enough.
+/// The search tries a short list of start states. A read of 1 only distinguishes the state 1 from
+/// all others. If every call is like that, the list has the states that the calls see, and one more
+/// that stands for the rest. A call with `Visibility::Any`, such as an append, may behave
+/// differently in every state, so no list is enough.
 pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
     let is_supported = |call: &Call| {
         let effect = object.effect(call.class);
@@ -127,7 +131,8 @@ pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
         let is_ignored = call.is_unknown() && effect.is_read_only();
         effect.sees() != Visibility::Any || is_ignored
     };
-    // A model, which a user supplies at run time, cannot start in a state that it does not know.
+    // The state that stands for the rest is made up. A user's model, which is supplied at run time,
+    // can only take steps from its own states.
     !object.steps.is_model() && calls.iter().all(is_supported)
 }
 

@@ -6,6 +6,10 @@
 //! its calls one after another, also across keys. So two sessions may each write a key and then
 //! miss the write of the other, all within one tick. Each key then has an order, but one key needs
 //! the first session to be ahead, and the other needs the second.
+//!
+//! `JointCheck` merges the calls of all keys into one list, keeps only the order that their times
+//! and sessions prove, and runs a `SessionSearch` on that. An order that it finds is verified
+//! separately.
 
 use std::sync::Arc;
 
@@ -90,6 +94,7 @@ impl JointCheck {
             guessed.push(keys[key as usize].calls[index_in_key as usize]);
             sessions.push(processes[key as usize][index_in_key as usize]);
         }
+        // The calls' positions so far rest on a guess for equal times. Remove that guess.
         let proved = Arc::new(ticks.proved_calls(&guessed, &sessions));
         drop((guessed, sessions, processes));
 
@@ -117,7 +122,8 @@ impl JointCheck {
     }
 
     /// Returns whether the keys have one order. Returns `None` if the search stops making progress,
-    /// or gives up because a call has several possible results.
+    /// or if its order fails the verification. It also does if the search gives up, because it
+    /// cannot handle a step of a user's model with several possible results.
     pub(super) fn run(&mut self, limiter: &mut Limiter<'_>) -> Option<bool> {
         let mut moves_without_gain = 0;
         while moves_without_gain < MOVES_WITHOUT_GAIN_MAX && !self.search.is_given_up {

@@ -6,14 +6,20 @@
 //! id that `create()` returned. It is then called again with that part. If the history has no
 //! response, the model is called once for each guess, and the outcomes of all guesses are possible.
 //!
-//! If a later operation saw the lost id, it is among the values that were *seen* in the history.
-//! Otherwise, any value will do that differs from the others and fits into their order. So the
-//! other guesses are a *fresh* value far above all others, and a *gap*: an unseen value just above
-//! a seen one. If the history has the ids 3 and 7, the gaps include 4, 5, 6, 8 and 9. Only the
-//! smallest gap that the model accepts is used.
+//! There are three kinds of guess for a lost id:
 //!
-//! The first search of a key is quick. If it refutes the key, it is repeated *thoroughly*, which
-//! `scrutiny` records. A *class* is a call with its recorded response.
+//! - The *seen* values of the history. If a later operation saw the id, it is one of these.
+//! - A *fresh* value, far above all others.
+//! - A *gap*: an unseen value a little above a seen one. If no operation saw the id, then only its
+//!   position among the others can matter, for example if ids must grow. With the ids 3 and 7, the
+//!   gaps include 4, 5, 6, 8 and 9. Only the smallest gap that the model accepts is used.
+//!
+//! The first search of a key is quick. If it refutes the key, it is repeated *thoroughly*, with
+//! more guesses; `scrutiny` says which search this is.
+//!
+//! A `Step` is a question to the model: a state, a call, and the parts supplied so far. A `Reply`
+//! is what the model says to it. An `Answer` is the response that the history has recorded, and a
+//! *class* is a call together with its `Answer`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -51,7 +57,8 @@ impl KeySteps {
         Ok(outcomes)
     }
 
-    /// Calls the model, and supplies the parts of the response that it asks for.
+    /// Calls the model, and adds its outcomes. If it asks for a part of the response instead,
+    /// `try_part` supplies a value, and calls this function again.
     fn add_outcomes(
         &self,
         step: &mut Step,
@@ -163,7 +170,8 @@ impl KeySteps {
             }
         }
 
-        // Bisection can miss the accepted values if they also have an upper bound.
+        // Bisection can miss the accepted values if they also have an upper bound. That must not
+        // cause a refutation, so a thorough search tries the smallest values one by one.
         if smallest.is_empty() && self.scrutiny().is_thorough() {
             for value in ascending.iter().take(GAPS_TRIED) {
                 if self.try_part(step, path, value, &Answer::Unknown, &mut smallest)? {
@@ -174,6 +182,8 @@ impl KeySteps {
         Ok(smallest)
     }
 
+    /// Returns the guesses for the part at `path`. `None` if that part is a list or an object, or
+    /// if the history is still being recorded, so that the value may not have been seen yet.
     fn guesses(&self, step: &Step, path: &[Value]) -> Option<Arc<Guesses>> {
         let CheckContext { model, samples, .. } = &*self.context;
         let samples = samples.as_ref()?.of(step.call.operation);

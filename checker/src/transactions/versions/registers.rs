@@ -8,7 +8,8 @@
 //! This does not order the versions. The initial version comes before all others. Apart from that,
 //! one version is known to follow another only if a transaction read the one and wrote the other.
 //!
-//! The `place` of a read or a write is its index among all micro-operations of the history.
+//! The `place` of a read or a write is its index among all micro-operations of the history, by
+//! which its value is looked up. The `number` of a write is its index in `VersionIndex::writes`.
 
 use rustc_hash::FxBuildHasher;
 use tribunal_histories::transactions::TxnOutcome;
@@ -27,10 +28,12 @@ enum ReadVersion {
 
 impl VersionIndex<'_> {
     /// Finds the version that each read of a register returned. Also marks the reads that are
-    /// *sound*: their version is known, and is the initial one or a write of another transaction.
+    /// *sound*, and so can take part in the dependency graph: their version is known, and is the
+    /// initial one or a write of another transaction.
     pub(super) fn find_versions(&mut self, key: u32) {
         // Chain the writes of each value: `by_value` has the last, and each write links to the one
-        // before. The link is kept in the field `position`, which only lists need otherwise.
+        // before. The link is kept in the field `position`. That is named for lists, where it has
+        // an element's position, and a register has no other use for it.
         let range = self.writes_of(key);
         let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
@@ -49,7 +52,8 @@ impl VersionIndex<'_> {
                 }
                 ReadVersion::Ambiguous(ambiguous) => {
                     read.is_sound = false;
-                    // The read may have seen any of these writes, so flag each as read.
+                    // The read may have seen any of these writes, so flag each as read. A writer of
+                    // unknown outcome then counts as having taken effect.
                     for &number in &ambiguous.writes {
                         self.mark_read(number);
                     }
@@ -62,7 +66,8 @@ impl VersionIndex<'_> {
 
     /// Reports the anomalies of a read whose version is known. Returns true if it is sound.
     fn check_version(&mut self, read: &KeyRead, value: Atom) -> bool {
-        // `INITIAL` also stands for a value that no transaction wrote.
+        // `versions_of` also returns `INITIAL` for a value that no transaction wrote. Unless that
+        // is the initial value, it is garbage.
         if read.version == INITIAL {
             let is_initial = value == self.all.initial;
             if !is_initial {
