@@ -116,32 +116,37 @@ impl Checker {
     /// name, the list is not limited to the checkers that have a `Spec`.
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
-        // The 12 extra entries are the 11 that are assigned below, and the bank.
-        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 12];
+        const OTHERS: [Checker; 12] = [
+            Checker::LocalReads,
+            Checker::Drained,
+            Checker::OffsetLog,
+            Checker::UniqueIds,
+            Checker::Converging(crdt::CrdtKind::Set),
+            Checker::Converging(crdt::CrdtKind::Counter),
+            Checker::Echo,
+            Checker::Watches,
+            Checker::Delivered(Delivery::AtLeastOnce),
+            Checker::Delivered(Delivery::ExactlyOnce),
+            Checker::Jobs(Delivery::AtLeastOnce),
+            Checker::BANK,
+        ];
+        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + OTHERS.len()];
 
-        // A constant cannot use iterators.
-        let mut place = 0;
-        while place < orders {
-            all[place] = Checker::Order(Spec::ALL[place]);
-            place += 1;
+        // A constant cannot use iterators, so these loops overwrite each entry in turn.
+        let mut index = 0;
+        while index < orders {
+            all[index] = Checker::Order(Spec::ALL[index]);
+            index += 1;
         }
-        while place < orders + weaker {
-            all[place] = Checker::weaker(Property::ALL[place - orders]);
-            place += 1;
+        while index < orders + weaker {
+            all[index] = Checker::weaker(Property::ALL[index - orders]);
+            index += 1;
         }
 
-        // The last entry keeps its initial value, the bank.
-        all[place] = Checker::LocalReads;
-        all[place + 1] = Checker::Drained;
-        all[place + 2] = Checker::OffsetLog;
-        all[place + 3] = Checker::UniqueIds;
-        all[place + 4] = Checker::Converging(crdt::CrdtKind::Set);
-        all[place + 5] = Checker::Converging(crdt::CrdtKind::Counter);
-        all[place + 6] = Checker::Echo;
-        all[place + 7] = Checker::Watches;
-        all[place + 8] = Checker::Delivered(Delivery::AtLeastOnce);
-        all[place + 9] = Checker::Delivered(Delivery::ExactlyOnce);
-        all[place + 10] = Checker::Jobs(Delivery::AtLeastOnce);
+        while index < all.len() {
+            all[index] = OTHERS[index - orders - weaker];
+            index += 1;
+        }
         all
     };
 
@@ -162,10 +167,10 @@ impl Checker {
     /// The checkers of all isolation levels.
     pub const LEVELS: &[Checker] = &{
         let mut all = [Checker::BANK; Level::ALL.len()];
-        let mut place = 0;
-        while place < all.len() {
-            all[place] = Checker::Level(Level::ALL[place]);
-            place += 1;
+        let mut index = 0;
+        while index < all.len() {
+            all[index] = Checker::Level(Level::ALL[index]);
+            index += 1;
         }
         all
     };
@@ -431,7 +436,7 @@ fn check_regular_sets(
     let report = regular_set::check(history, nil)?;
     let (count, keys) = (report.operations, count_keys(report.keys));
     let about = format!("{count} operations on {keys}, regular set");
-    Ok(from_values(history, &report, about, names))
+    Ok(from_value_report(history, &report, about, names))
 }
 
 fn check_local_reads(
@@ -504,7 +509,7 @@ fn check_offset_log(
         "{} operations on {} logs, {} messages were polled",
         report.operations, report.keys, report.values
     );
-    Ok(from_values(history, &report, about, names))
+    Ok(from_value_report(history, &report, about, names))
 }
 
 fn check_watches(history: &History, names: ClientNames<'_>) -> Result<CheckerReport, HistoryError> {
@@ -514,7 +519,7 @@ fn check_watches(history: &History, names: ClientNames<'_>) -> Result<CheckerRep
         "{} operations on {keys}, {} events",
         report.operations, report.values
     );
-    Ok(from_values(history, &report, about, names))
+    Ok(from_value_report(history, &report, about, names))
 }
 
 fn check_unique_ids(
@@ -523,17 +528,17 @@ fn check_unique_ids(
 ) -> Result<CheckerReport, HistoryError> {
     let report = unique_ids::check(history)?;
     let about = format!("{} operations, {} ids", report.operations, report.values);
-    Ok(from_values(history, &report, about, names))
+    Ok(from_value_report(history, &report, about, names))
 }
 
 fn check_echo(history: &History, names: ClientNames<'_>) -> Result<CheckerReport, HistoryError> {
     let report = echo::check(history)?;
     let about = format!("{} echoes", report.values);
-    Ok(from_values(history, &report, about, names))
+    Ok(from_value_report(history, &report, about, names))
 }
 
 /// Converts a `ValueReport`, which several simple checkers return, into the common report.
-fn from_values(
+fn from_value_report(
     history: &History,
     report: &verdict::ValueReport,
     about: String,

@@ -1,6 +1,9 @@
 //! Consistency models of registers that are weaker than linearizability: sequential and causal
 //! consistency, the session guarantees, k-atomicity, and regular and safe registers.
 //!
+//! `check` takes a history and one such model, a `Property`, and returns a verdict. It chooses the
+//! checker of that property from these modules:
+//!
 //! | module | content |
 //! |---|---|
 //! | `property` | the properties, by name, with their sources |
@@ -24,14 +27,15 @@
 //! number of keys. A **session** is a process. A process is retired after an `info`. If its client
 //! continues as another process, that is a new session, with no guarantees about the old one.
 //!
-//! An operation that ended as `fail` never happened, but the header can say that a failed cas is an
-//! observation. A write of unknown outcome may have happened at any time after its invocation, and
-//! has happened if a read certainly saw its value. It is the last operation of its session. A read
-//! of unknown outcome proves nothing.
+//! An operation that ended as `fail` never happened. But the history's header can declare that a
+//! failed cas has read some value other than the expected one. A write of unknown outcome may have
+//! happened at any time after its invocation, and has happened if a read certainly saw its value.
+//! It is the last operation of its session. A read of unknown outcome proves nothing.
 //!
-//! A successful cas is a read of its old value and a write of its new one, which it does not see
-//! itself. The properties that require a total order (`sequential`, `per-key-sequential`,
-//! `k-atomicity`) keep the two together. The others let other operations come between them.
+//! A successful cas counts as two operations: a read of its old value, and then a write of its new
+//! one. That read never sees that write. The properties that require a total order (`sequential`,
+//! `per-key-sequential`, `k-atomicity`) keep the two together. The others let other operations come
+//! between them.
 //!
 //! Only `k-atomicity`, `regular` and `safe` depend on real time. The others use only the order
 //! within each session, so a read may see a write that began after the read ended.
@@ -56,11 +60,15 @@
 //!
 //! # Unknown verdicts
 //!
-//! If a value was written to a key more than once, a read of it does not show which write it saw.
-//! `sequential`, `per-key-sequential` and `k-atomicity` then search, within limits. `regular` and
-//! `safe` do not need to know. The other properties check the history without such reads, and
-//! report any violation in it. If there is none, a history that is sequentially consistent (for
-//! monotonic-reads and read-your-writes: key by key) is valid, and any other is unknown.
+//! If a value was written to a key more than once, a read of it is *ambiguous*: it does not show
+//! which write it saw. `sequential`, `per-key-sequential` and `k-atomicity` then search, within
+//! limits. `regular` and `safe` do not need to know. The other properties take these steps:
+//!
+//! 1. Check the history without the ambiguous reads. A violation there is a real one.
+//! 2. Otherwise, try to prove a stronger property of the whole history: linearizability, and then
+//!    sequential consistency. For `monotonic-reads` and `read-your-writes`, sequential consistency
+//!    of each key is enough.
+//! 3. If that fails too, the verdict is unknown.
 
 mod causal;
 mod clocks;
@@ -100,7 +108,7 @@ use witness::Witness;
 /// The options of a consistency check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The meaning of a read of nil; `None` to take it from the header.
+    /// The meaning of a read of nil; `None` to take it from the history's header.
     pub nil: Option<Nil>,
     /// The limits of the search.
     pub limits: Limits,
@@ -165,45 +173,53 @@ pub fn check(
 
     // Linearizability implies every property, so a linearizable history needs no search.
     let mut staleness = None;
-    let found = match property {
+    let finding = match property {
         Property::KAtomicity => {
-            let judged = staleness::measure(&ops, is_linearizable(history, nil, &budget)?, &budget);
-            staleness = Some(judged.staleness);
-            judged.conclude(options.staleness)
+            let is_known_linearizable = is_linearizable(history, nil, &budget)?;
+            let measured = staleness::measure(&ops, is_known_linearizable, &budget);
+            staleness = Some(measured.staleness);
+            let allowed_k = options.staleness;
+            measured.conclude(allowed_k)
         }
-        // The checkers of these properties are slow, so try the shortcut first.
+        // `is_searched` marks the properties with slow checkers, so try linearizability first.
         _ if property.is_searched() && is_linearizable(history, nil, &budget)? => Finding::Valid,
         _ => match decide(&ops, property, &budget) {
             // Ambiguous reads do not matter if a stronger property holds.
             Finding::Ambiguous(_) if is_linearizable(history, nil, &budget)? => Finding::Valid,
-            Finding::Ambiguous(_) if has_stronger(&ops, property, &budget) => Finding::Valid,
-            found => found,
+            Finding::Ambiguous(_) if proves_stronger_property(&ops, property, &budget) => {
+                Finding::Valid
+            }
+            finding => finding,
         },
     };
 
     let limited =
-        budget.reason().is_some() && !matches!(found, Finding::Valid | Finding::Invalid(_));
+        budget.reason().is_some() && !matches!(finding, Finding::Valid | Finding::Invalid(_));
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
     Ok(Report {
         operations: operations.len(),
         completed_ok: operations.iter().filter(is_ok).count(),
         keys: ops.keys(),
         sessions: ops.sessions.len(),
-        verdict: verdict(found, staleness, &budget),
+        verdict: verdict(finding, staleness, &budget),
         staleness,
         limited,
     })
 }
 
-/// Decides a property with its own checker only. For `k-atomicity`, k is 1.
+/// Decides a property with its own checker, without the help of a stronger property. Only tests
+/// pass `k-atomicity`, for which k is then 1.
 fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding {
-    // The first four cases have complete checkers. The others look for bad patterns in the
-    // reads-from relation.
-    let judge: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
+    // The first four cases have checkers that cope with ambiguous reads, and return at once. Each
+    // other case selects a function that looks for a *bad pattern* in the reads-from relation: a
+    // few operations that together violate the property.
+    let find_bad_pattern: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
         Property::Sequential => return sequential::check(ops, property, budget),
         Property::PerKeySequential => return sequential::check_per_key(ops, budget),
-        // `false`: the history is not known to be linearizable.
-        Property::KAtomicity => return staleness::measure(ops, false, budget).conclude(1),
+        Property::KAtomicity => {
+            let is_known_linearizable = false;
+            return staleness::measure(ops, is_known_linearizable, budget).conclude(1);
+        }
         Property::Regular | Property::Safe => return regular::check(ops, property),
         Property::CausalConvergence => causal::check_convergence,
         Property::CausalMemory => causal::check_memory,
@@ -214,16 +230,18 @@ fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding
         Property::WritesFollowReads => sessions::writes_follow_reads,
     };
     with_sources(ops, property, &|sources| {
-        // Finding no bad pattern proves the property only if no read was left out.
-        judge(sources, budget).map(|()| match sources.left_out {
+        // The relation leaves out the ambiguous reads. So the absence of a bad pattern proves the
+        // property only if there are none.
+        find_bad_pattern(sources, budget).map(|()| match sources.left_out {
             0 => Finding::Valid,
             reads => Finding::Ambiguous(reads),
         })
     })
 }
 
-/// Builds the reads-from relation and runs `judge` on it, unless a read returned a value that
-/// nothing wrote.
+/// Builds the reads-from relation, which has the write that each read saw (its *source*), and runs
+/// `judge` on it. A read of a value that nothing wrote violates every property, so it is reported
+/// without `judge`.
 fn with_sources(
     ops: &OpTable<'_>,
     property: Property,
@@ -243,19 +261,23 @@ fn with_sources(
 
 /// Returns true if a search proves a stronger property. This settles a history whose reads do not
 /// reveal which write they saw.
-fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> bool {
+fn proves_stronger_property(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> bool {
     let stronger = match property {
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
         _ => Property::Sequential,
     };
-    // Search only if there is time left. The 0 is the memory in use.
-    budget.allows(0) && matches!(decide(ops, stronger, budget), Finding::Valid)
+    has_time_left(budget) && matches!(decide(ops, stronger, budget), Finding::Valid)
+}
+
+fn has_time_left(budget: &Budget<'_>) -> bool {
+    let bytes_in_use = 0;
+    budget.allows(bytes_in_use)
 }
 
 /// Returns true if the history is shown to be linearizable within half of the remaining time. That
 /// implies every property here, and the engines for it are faster.
 fn is_linearizable(history: &History, nil: Nil, budget: &Budget<'_>) -> Result<bool, HistoryError> {
-    if !budget.allows(0) {
+    if !has_time_left(budget) {
         return Ok(false);
     }
     let mut options = linearizability::Options::new(Spec::CasRegister);
@@ -267,9 +289,13 @@ fn is_linearizable(history: &History, nil: Nil, budget: &Budget<'_>) -> Result<b
 }
 
 /// Converts a finding into a verdict. An unknown verdict mentions the `known` bounds on staleness.
-fn verdict(found: Finding, known: Option<Staleness>, budget: &Budget<'_>) -> Verdict<Box<Witness>> {
+fn verdict(
+    finding: Finding,
+    known: Option<Staleness>,
+    budget: &Budget<'_>,
+) -> Verdict<Box<Witness>> {
     let limit = budget.reason();
-    let reason = match found {
+    let reason = match finding {
         Finding::Valid => return Verdict::Valid,
         Finding::Invalid(witness) => return Verdict::Invalid(witness),
         Finding::Ambiguous(reads) => {

@@ -81,7 +81,7 @@ struct TrackedOp<S: Specification> {
     /// The operations that had completed when this one was invoked, as a bit set.
     before: u64,
     /// The number of operations that were invoked before this one.
-    turn: u8,
+    invocation_rank: u8,
 }
 
 impl<S: Specification> Incremental<S> {
@@ -130,7 +130,8 @@ impl<S: Specification> Incremental<S> {
         assert!(index < OPERATIONS_MAX, "there are {OPERATIONS_MAX} at most");
         if self.failed >> index & 1 == 1 {
             self.failed &= !(1 << index);
-            // The operation may take effect after all, which can explain other responses.
+            // An existing order stays valid. If there is none, search again: the operation may take
+            // effect after all, which can explain other responses.
             self.update_order(|_, order| Some(order));
             return;
         }
@@ -139,12 +140,12 @@ impl<S: Specification> Incremental<S> {
         if self.operations.len() <= index {
             self.operations.resize(index + 1, None);
         }
-        let turn = self.operations.iter().flatten().count() as u8;
+        let invocation_rank = self.operations.iter().flatten().count() as u8;
         self.operations[index] = Some(TrackedOp {
             call,
             returned: None,
             before: self.completed,
-            turn,
+            invocation_rank,
         });
     }
 
@@ -265,20 +266,21 @@ impl<S: Specification> Incremental<S> {
     /// Inserts the operation before others that it overlaps, as late as possible.
     fn before_end(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
         // The operation must follow those that had completed when it was invoked.
-        let before = self.operation(index).before;
-        let last_before = order.places().rposition(|other| before >> other & 1 == 1);
-        let first = last_before.map_or(0, |last| last + 1);
+        let predecessors = self.operation(index).before;
+        let last_predecessor = order
+            .places()
+            .rposition(|other| predecessors >> other & 1 == 1);
+        let earliest = last_predecessor.map_or(0, |last| last + 1);
 
         let mut state = self.specification.initial();
         let mut found = None;
         // Keep the last position at which both the operation and the rest of the order are legal.
-        // `left` is the state after the inserted operation.
-        for (place, next) in order.places().enumerate() {
-            if place >= first
-                && let Some(left) = self.step(&state, index)
-                && self.replay(left, order.places().skip(place)).is_some()
+        for (position, next) in order.places().enumerate() {
+            if position >= earliest
+                && let Some(after) = self.step(&state, index)
+                && self.replay(after, order.places().skip(position)).is_some()
             {
-                found = Some(place);
+                found = Some(position);
             }
             state = self.step(&state, next)?;
         }
@@ -288,9 +290,11 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
+    /// Searches for a new order in up to three tries: a short search of all orders, guesses near
+    /// the `previous` order, and a search of all orders up to the checker's own limit.
     fn search_order(&mut self, previous: OpOrder) {
-        // `plain` returns `None` if it gave up, and `Some(None)` if no order exists.
-        let plain = |dead_ends_max| {
+        // This returns `None` if it gave up, and `Some(None)` if no order exists.
+        let search_all_orders = |dead_ends_max| {
             let mut search = self.new_search(dead_ends_max);
             let order = search.find_order().then_some(search.order);
             (order.is_some() || !search.has_given_up()).then_some(order)
@@ -298,9 +302,9 @@ impl<S: Specification> Incremental<S> {
 
         // Most histories are easy. A hard history usually has an order, which a guess finds much
         // sooner than a full search.
-        let decided = plain(EASY_DEAD_ENDS)
+        let decided = search_all_orders(EASY_DEAD_ENDS)
             .or_else(|| self.guess_order(&previous).map(Some))
-            .or_else(|| plain(u32::MAX));
+            .or_else(|| search_all_orders(u32::MAX));
         self.has_given_up = decided.is_none();
         self.order = decided.flatten();
     }
@@ -314,8 +318,8 @@ impl<S: Specification> Incremental<S> {
         // Put each remaining open operation before the first operation that was invoked after it.
         for open in set_bits(self.live_ops() & !self.completed) {
             if !sequence.contains(&open) {
-                let turn = |index: usize| self.operation(index).turn;
-                let next = sequence.iter().position(|it| turn(*it) > turn(open));
+                let rank = |index: usize| self.operation(index).invocation_rank;
+                let next = sequence.iter().position(|it| rank(*it) > rank(open));
                 sequence.insert(next.unwrap_or(sequence.len()), open);
             }
         }
@@ -327,6 +331,7 @@ impl<S: Specification> Incremental<S> {
         })
     }
 
+    /// Prepares a search among all operations that have not failed.
     fn new_search<'a>(
         &'a self,
         dead_ends_max: u32,
@@ -476,6 +481,7 @@ mod tests {
         /// the call either now or at its invocation. At times it is an arbitrary response. A few
         /// operations fail and are retried, and some stay open forever.
         fn play(&mut self, turns: &[Turn], calls: &[(S::Call, Vec<S::Return>)]) {
+            // Each open operation: its client, its index, and the object's state at its invocation.
             let mut open: Vec<(usize, usize, S::State)> = Vec::new();
             let mut object = self.specification.initial();
             for &(client, luck, drawn) in turns {
@@ -490,6 +496,7 @@ mod tests {
                 };
                 let (_, index, begun) = open[at].clone();
                 if luck >= 240 {
+                    // The client abandons the operation, which stays open forever.
                     open[at].0 = usize::MAX;
                     continue;
                 }
@@ -532,9 +539,9 @@ mod tests {
         let mut verdicts = [0; 2];
         for _ in 0..4000 {
             let turns = turns.new_tree(&mut runner).expect("turns").current();
-            let mut told = SimulatedHistory::new(specification.clone());
-            told.play(&turns, calls);
-            verdicts = [0, 1].map(|verdict| verdicts[verdict] + told.verdicts[verdict]);
+            let mut history = SimulatedHistory::new(specification.clone());
+            history.play(&turns, calls);
+            verdicts = [0, 1].map(|verdict| verdicts[verdict] + history.verdicts[verdict]);
         }
         let all: u32 = verdicts.iter().sum();
         let seldom = verdicts.iter().any(|count| count * 10 < all);

@@ -45,14 +45,16 @@ pub(crate) struct InternerSize {
 /// A table that assigns a [`Symbol`] to each distinct value.
 #[derive(Clone, Debug)]
 pub struct Interner {
+    /// The value of each symbol, indexed by its number. The next three tables lead the other way.
     entries: Vec<Interned>,
     /// The symbols of small non-negative integers, indexed by value.
-    small: Vec<Option<Symbol>>,
+    small_ints: Vec<Option<Symbol>>,
+    /// The symbols of all other values that are not lists.
     plain: FxHashMap<Value, Symbol>,
     /// The symbol of each list, by the list without its last element, and that element.
     lists: FxHashMap<(Symbol, Symbol), Symbol>,
-    /// A cache of the concatenations of two strings.
-    texts: FxHashMap<(Symbol, Symbol), Symbol>,
+    /// A cache for `append`: the symbol of the concatenation of two strings.
+    concatenations: FxHashMap<(Symbol, Symbol), Symbol>,
     /// The bytes that the plain values hold on the heap.
     heap: usize,
 }
@@ -75,17 +77,17 @@ impl Default for Interner {
     fn default() -> Self {
         Interner {
             entries: vec![Interned::Plain(Value::Null), Interned::EmptyList],
-            small: Vec::new(),
+            small_ints: Vec::new(),
             plain: FxHashMap::from_iter([(Value::Null, Symbol::NULL)]),
             lists: FxHashMap::default(),
-            texts: FxHashMap::default(),
+            concatenations: FxHashMap::default(),
             heap: 0,
         }
     }
 }
 
 impl Interner {
-    /// Interns a value, and returns its symbol. The symbol serves as the value's name.
+    /// Interns a value, and returns its symbol.
     pub fn name(&mut self, value: &Value) -> Symbol {
         if let Value::List(values) = value {
             return values.iter().fold(Symbol::EMPTY, |front, last| {
@@ -94,11 +96,11 @@ impl Interner {
             });
         }
 
-        let small = match *value {
+        let int_index = match *value {
             Value::Int(number) => usize::try_from(number).ok(),
             _ => None,
         };
-        if let Some(&Some(symbol)) = small.and_then(|place| self.small.get(place)) {
+        if let Some(&Some(symbol)) = int_index.and_then(|index| self.small_ints.get(index)) {
             return symbol;
         }
         if let Some(&symbol) = self.plain.get(value) {
@@ -108,13 +110,13 @@ impl Interner {
         let symbol = self.add(Interned::Plain(value.clone()));
         self.heap += heap_size::value(value);
 
-        // A number goes into `small` only if that table stays in proportion to all entries.
-        match small.filter(|&place| place < SMALL_INTS + 4 * self.entries.len()) {
-            Some(place) => {
-                if self.small.len() <= place {
-                    self.small.resize(place + 1, None);
+        // A number goes into `small_ints` only if that table stays in proportion to all entries.
+        match int_index.filter(|&index| index < SMALL_INTS + 4 * self.entries.len()) {
+            Some(index) => {
+                if self.small_ints.len() <= index {
+                    self.small_ints.resize(index + 1, None);
                 }
-                self.small[place] = Some(symbol);
+                self.small_ints[index] = Some(symbol);
             }
             None => {
                 // The map holds a second copy of the value.
@@ -148,12 +150,12 @@ impl Interner {
         let is_known = |symbol: Symbol| known.includes(symbol);
         self.entries.truncate(known.count);
         self.entries.shrink_to_fit();
-        for small in &mut self.small {
-            *small = small.filter(|&symbol| is_known(symbol));
+        for slot in &mut self.small_ints {
+            *slot = slot.filter(|&symbol| is_known(symbol));
         }
         self.plain.retain(|_, symbol| is_known(*symbol));
         self.plain.shrink_to_fit();
-        for pairs in [&mut self.lists, &mut self.texts] {
+        for pairs in [&mut self.lists, &mut self.concatenations] {
             pairs.retain(|_, symbol| is_known(*symbol));
             pairs.shrink_to_fit();
         }
@@ -165,10 +167,10 @@ impl Interner {
             heap_size::table::<((Symbol, Symbol), Symbol)>(table.capacity(), table.len())
         };
         self.entries.capacity() * size_of::<Interned>()
-            + self.small.capacity() * size_of::<Option<Symbol>>()
+            + self.small_ints.capacity() * size_of::<Option<Symbol>>()
             + heap_size::table::<(Value, Symbol)>(self.plain.capacity(), self.plain.len())
             + pairs(&self.lists)
-            + pairs(&self.texts)
+            + pairs(&self.concatenations)
             + self.heap
     }
 
@@ -200,7 +202,7 @@ impl Interner {
     }
 
     /// Returns each list, newest first, paired with the same list without its last element. The
-    /// empty list comes last, paired with null.
+    /// empty list comes last. It is paired with null, from which appends can reach any list too.
     pub(crate) fn list_prefixes(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
         let all = self.entries.iter().enumerate().rev();
         let fronts = all.filter_map(|(number, entry)| match *entry {
@@ -210,6 +212,7 @@ impl Interner {
         fronts.chain([(Symbol::EMPTY, Symbol::NULL)])
     }
 
+    /// Returns all interned strings, with their symbols.
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, Symbol)> {
         let all = (0..self.entries.len() as u32).map(Symbol);
         all.filter_map(|symbol| Some((self.text(symbol)?, symbol)))
@@ -222,13 +225,15 @@ impl Interner {
             (Symbol::NULL, Some(_)) => return Some(last),
             (Symbol::NULL, None) => return Some(self.push(Symbol::EMPTY, last)),
             _ if self.is_list(state) => return Some(self.push(state, last)),
-            _ if let Some(&symbol) = self.texts.get(&(state, last)) => return Some(symbol),
+            _ if let Some(&symbol) = self.concatenations.get(&(state, last)) => {
+                return Some(symbol);
+            }
             _ => {}
         }
 
         let text = format!("{}{}", self.text(state)?, self.text(last)?);
         let symbol = self.name(&Value::Text(text));
-        self.texts.insert((state, last), symbol);
+        self.concatenations.insert((state, last), symbol);
         Some(symbol)
     }
 

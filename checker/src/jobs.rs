@@ -54,8 +54,14 @@ struct Job<'a> {
     runs: u64,
     /// The first read that returned `runs`.
     seen_running: Option<&'a Operation>,
-    /// The earliest and the latest final read that returned 0, before the job was seen running.
-    overdue: Option<[&'a Operation; 2]>,
+    overdue: Option<OverdueReads<'a>>,
+}
+
+/// The final reads of a job that returned 0, before the job was seen running.
+#[derive(Clone, Copy)]
+struct OverdueReads<'a> {
+    earliest: &'a Operation,
+    latest: &'a Operation,
 }
 
 /// Returns the number of runs in a response to [`RUNS`], or `None` if the response is not a count.
@@ -74,8 +80,8 @@ pub fn count_runs(answer: &Value) -> Option<u64> {
 /// If an operation is not one that the module describes, or a job is submitted twice.
 pub fn check(history: &History, delivery: Delivery) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
-    let mut jobs = read_submissions(history, &operations)?;
-    let unexpected = read_runs(history, &operations, &mut jobs)?;
+    let mut jobs = collect_jobs(history, &operations)?;
+    let unexpected = add_runs(history, &operations, &mut jobs)?;
 
     let mut jobs = Vec::from_iter(jobs.into_values());
     jobs.sort_unstable_by_key(|job| job.submit.invoked);
@@ -102,7 +108,7 @@ pub fn check(history: &History, delivery: Delivery) -> Result<Report, HistoryErr
     })
 }
 
-fn read_submissions<'a>(
+fn collect_jobs<'a>(
     history: &History,
     operations: &'a [Operation],
 ) -> Result<FxHashMap<&'a Value, Job<'a>>, HistoryError> {
@@ -126,7 +132,7 @@ fn read_submissions<'a>(
 
 /// Adds the responses of `runs` to their jobs. Returns the first response that no submission
 /// explains.
-fn read_runs<'a>(
+fn add_runs<'a>(
     history: &History,
     operations: &'a [Operation],
     jobs: &mut FxHashMap<&'a Value, Job<'a>>,
@@ -150,8 +156,11 @@ fn read_runs<'a>(
         match job {
             Some(job) if runs > job.runs => (job.runs, job.seen_running) = (runs, Some(read)),
             Some(job) if job.runs == 0 && finals.contains(&read.invoked) => {
-                // Keep the earliest such read, and replace the latest.
-                job.overdue.get_or_insert([read; 2])[1] = read
+                let earliest = job.overdue.map_or(read, |it| it.earliest);
+                job.overdue = Some(OverdueReads {
+                    earliest,
+                    latest: read,
+                });
             }
             _ => {}
         }
@@ -180,27 +189,28 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
     // Jobs that were submitted after the first missed deadline are probes.
     let deadline = accepted
         .iter()
-        .filter_map(|job| Some(job.overdue?[0].invoked))
+        .filter_map(|job| Some(job.overdue?.earliest.invoked))
         .min()?;
     let (jobs, probes) =
         accepted.split_at(accepted.partition_point(|job| job.submit.invoked < deadline));
     let is_missing = |job: &Job<'_>| job.overdue.is_some() && job.runs == 0;
 
-    // Blame the stall only for the missing jobs at the end. Earlier ones may have been lost long
-    // before the workers stopped.
-    let waiting = jobs.iter().rev().take_while(|job| is_missing(job)).count();
+    // If the first probe has not run, the workers have stalled. The report lists the unbroken
+    // series of missing jobs before that probe. A missing job with a later one that ran is left
+    // out, because it may have been lost long before the workers stopped.
+    let missing_at_end = jobs.iter().rev().take_while(|job| is_missing(job)).count();
     if probes.first().is_some_and(is_missing) {
         // The range ends with the first probe, whose index in `accepted` is `jobs.len()`.
         return report_overdue(
             "stalled-workers",
-            &accepted[jobs.len() - waiting..=jobs.len()],
+            &accepted[jobs.len() - missing_at_end..=jobs.len()],
             "but neither it nor any later job ran",
         );
     }
 
     let overdue = jobs.iter().filter(|job| job.overdue.is_some()).copied();
     let (lost, late): (Vec<_>, Vec<_>) = overdue.partition(is_missing);
-    let [of_lost, of_late] = if probes.iter().any(|probe| probe.runs > 0) {
+    let [fate_of_lost, fate_of_late] = if probes.iter().any(|probe| probe.runs > 0) {
         [
             "and never ran, though later jobs did",
             "but waited past the deadline, until another job was submitted",
@@ -208,8 +218,8 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
     } else {
         ["and never ran", "but ran only after the deadline"]
     };
-    report_overdue("lost-job", &lost, of_lost)
-        .or_else(|| report_overdue("stalled-job", &late, of_late))
+    report_overdue("lost-job", &lost, fate_of_lost)
+        .or_else(|| report_overdue("stalled-job", &late, fate_of_late))
 }
 
 fn find_repeat<'a>(repeated: &[Job<'a>]) -> Option<Breach<'a>> {
@@ -236,7 +246,7 @@ fn report_overdue<'a>(property: &'static str, jobs: &[Job<'a>], fate: &str) -> O
         job.submit.argument,
         list_others(others)
     );
-    let operations = [job.submit, job.overdue?[1]]
+    let operations = [job.submit, job.overdue?.latest]
         .into_iter()
         .chain(job.seen_running);
     Some(Breach::new(property, why, operations.collect()))

@@ -22,11 +22,24 @@
 //! `[value, position]`; the value is null if the key was empty. All keys are empty at first.
 //! Positions are integers, and those of writes are above 0.
 //!
-//! Keys are checked one by one. So a `set` of unknown outcome may share its position with a `set`
-//! of another key, and the position of a read is not compared with later `set`s of other keys.
+//! Session Order and Write Order span all keys, but Local Reads is checked key by key. So a `set`
+//! of unknown outcome may share its position with a `set` of another key, and the position of a
+//! read is not compared with later `set`s of other keys.
 //!
-//! The position of a `set` of unknown outcome is not known. The `get`s that saw it bound that
-//! position, and must leave room for it.
+//! # Checking Local Reads
+//!
+//! Values are unique, so each read names its write, and no search is needed. `check_key` goes
+//! through the reads of a key by position, and asks three things of each:
+//!
+//! 1. `check_change`: if the value differs from that of the previous read, is it a new one, at a
+//!    higher position?
+//! 2. `check_visible`: can the value's write have taken effect before the read?
+//! 3. `check_current`: can that write be the last one up to the read's position?
+//!
+//! A `set` of unknown outcome reports no position. The check gives it the highest position that it
+//! can have, that of the first read of its value, because any lower one only makes question 3
+//! harder. Say that such a `set c` is read at positions 2 and 6, and `set b` has position 4. Then
+//! `c` was written by 2 and replaced at 4, so the read at 6 is wrong.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
@@ -141,9 +154,10 @@ impl<'a> LocalOp<'a> {
     }
 }
 
-/// A position, and the operation that reported it.
+/// An operation with its position: the reported one, or the highest possible one for a write that
+/// reported none.
 #[derive(Clone, Copy)]
-struct PlacedOp<'a> {
+struct PositionedOp<'a> {
     position: i64,
     op: &'a LocalOp<'a>,
 }
@@ -152,26 +166,28 @@ struct PlacedOp<'a> {
 #[derive(Default)]
 struct KeyOps<'a> {
     /// The writes with a known position, sorted by position.
-    placed: Vec<PlacedOp<'a>>,
-    /// Every write, by its value.
-    written: FxHashMap<&'a Value, &'a LocalOp<'a>>,
+    positioned_writes: Vec<PositionedOp<'a>>,
+    /// Every write, even if it failed or has an unknown outcome.
+    write_by_value: FxHashMap<&'a Value, &'a LocalOp<'a>>,
     /// The reads that completed, by position and then by invocation.
-    reads: Vec<PlacedOp<'a>>,
+    reads: Vec<PositionedOp<'a>>,
 }
 
 impl<'a> KeyOps<'a> {
     /// Returns the writes whose known position is at most `position`.
-    fn until(&self, position: i64) -> &[PlacedOp<'a>] {
+    fn writes_up_to(&self, position: i64) -> &[PositionedOp<'a>] {
         let count = self
-            .placed
+            .positioned_writes
             .partition_point(|write| write.position <= position);
-        &self.placed[..count]
+        &self.positioned_writes[..count]
     }
 
     /// Counts the reads that missed the next write, which had completed when they began.
     fn count_stale(&self) -> usize {
-        let is_stale = |read: &&PlacedOp<'_>| {
-            let next = self.placed.get(self.until(read.position).len());
+        let is_stale = |read: &&PositionedOp<'_>| {
+            let next = self
+                .positioned_writes
+                .get(self.writes_up_to(read.position).len());
             let completed = next.and_then(|write| write.op.completed);
             completed.is_some_and(|at| at < read.op.invoked)
         };
@@ -179,16 +195,19 @@ impl<'a> KeyOps<'a> {
     }
 
     /// Sorts the operations by position. If two writes have the same position, keeps the later one.
+    /// Such a history violates Write Order, so this choice affects only the count of stale reads.
     fn sort(&mut self) {
         // Reverse first, because `dedup_by_key` keeps the first of equal entries.
-        self.placed.reverse();
-        sort_by_u64(&mut self.placed, |placed| to_unsigned(placed.position));
-        self.placed.dedup_by_key(|placed| placed.position);
-        sort_by_u64(&mut self.reads, |placed| to_unsigned(placed.position));
+        self.positioned_writes.reverse();
+        sort_by_u64(&mut self.positioned_writes, |write| {
+            to_unsigned(write.position)
+        });
+        self.positioned_writes.dedup_by_key(|write| write.position);
+        sort_by_u64(&mut self.reads, |read| to_unsigned(read.position));
     }
 }
 
-/// Maps positions to unsigned numbers in the same order.
+/// Maps positions to unsigned numbers in the same order, as keys for `sort_by_u64`.
 fn to_unsigned(position: i64) -> u64 {
     position.cast_unsigned() ^ 1 << 63
 }
@@ -200,14 +219,14 @@ fn index_keys<'a>(ops: &'a [LocalOp<'a>]) -> Result<OpsByKey<'a>, u64> {
     let mut keys = OpsByKey::default();
     for op in ops {
         let key = keys.entry(op.key).or_default();
-        let placed = op.position.map(|position| PlacedOp { position, op });
+        let positioned = op.position.map(|position| PositionedOp { position, op });
         if op.is_write {
-            if key.written.insert(op.value, op).is_some() {
+            if key.write_by_value.insert(op.value, op).is_some() {
                 return Err(op.invoked);
             }
-            key.placed.extend(placed);
+            key.positioned_writes.extend(positioned);
         } else {
-            key.reads.extend(placed);
+            key.reads.extend(positioned);
         }
     }
 
@@ -219,20 +238,25 @@ fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'
     Witness::new(property, &Value::Null, why, ops.iter().map(|op| op.invoked))
 }
 
+/// Sorts operations by `completed`, in the order of that `Option`.
+fn sort_by_completion(ops: &mut Vec<&LocalOp<'_>>) {
+    sort_by_u64(ops, |op| op.completed.map_or(0, |at| at + 1));
+}
+
 /// Checks Write Order: positions are distinct, and a write that completed before another began has
 /// the lower position.
 fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
-    let is_placed = |op: &&LocalOp<'_>| op.is_write && op.position.is_some();
-    let begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
-    let mut ended = begun.clone();
-    sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
-    let mut ended = ended.into_iter().peekable();
+    let is_successful_write = |op: &&LocalOp<'_>| op.is_write && op.position.is_some();
+    let by_invocation: Vec<&LocalOp<'_>> = ops.iter().filter(is_successful_write).collect();
+    let mut by_completion = by_invocation.clone();
+    sort_by_completion(&mut by_completion);
+    let mut by_completion = by_completion.into_iter().peekable();
 
-    // The write with the highest position among those that have completed.
+    // The write with the highest position among those that completed before `write` began.
     let mut highest: Option<&LocalOp<'_>> = None;
     let mut by_position: FxHashMap<i64, &LocalOp<'_>> = FxHashMap::default();
-    for write in begun {
-        while let Some(before) = ended.next_if(|op| op.completed < Some(write.invoked)) {
+    for write in by_invocation {
+        while let Some(before) = by_completion.next_if(|op| op.completed < Some(write.invoked)) {
             if highest.is_none_or(|highest| highest.position < before.position) {
                 highest = Some(before);
             }
@@ -256,12 +280,13 @@ fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
 
 /// Checks Session Order: the positions that a client receives never decrease.
 fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness> {
-    let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
-    let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position.is_some()).collect();
-    sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
+    let mut last_of_client: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
+    let mut by_completion: Vec<&LocalOp<'_>> =
+        ops.iter().filter(|op| op.position.is_some()).collect();
+    sort_by_completion(&mut by_completion);
 
-    for op in ended {
-        let Some(before) = latest.insert(op.process, op) else {
+    for op in by_completion {
+        let Some(before) = last_of_client.insert(op.process, op) else {
             continue;
         };
         if before.position > op.position {
@@ -291,10 +316,11 @@ struct Conflict<'a> {
 /// Checks the reads of a key in the order of their positions. Each value is visible from its write
 /// to the next one, and never again.
 fn check_key(key: &KeyOps<'_>) -> Option<Witness> {
+    // The values that earlier reads returned, before the current one.
     let mut replaced: FxHashSet<&Value> = FxHashSet::default();
     // The first read of the current value.
     let mut first = *key.reads.first()?;
-    let mut previous: Option<PlacedOp<'_>> = None;
+    let mut previous: Option<PositionedOp<'_>> = None;
 
     for &read in &key.reads {
         if first.op.value != read.op.value {
@@ -316,8 +342,8 @@ fn check_key(key: &KeyOps<'_>) -> Option<Witness> {
 
 /// Checks two successive reads of different values. The position must grow, and the value be new.
 fn check_change<'a>(
-    previous: PlacedOp<'a>,
-    read: PlacedOp<'a>,
+    previous: PositionedOp<'a>,
+    read: PositionedOp<'a>,
     replaced: &FxHashSet<&Value>,
 ) -> Option<Conflict<'a>> {
     let (at, position) = (previous.position, read.position);
@@ -342,19 +368,20 @@ fn check_change<'a>(
     })
 }
 
-/// Checks a read against the writes. Its value was first read at the position `since`.
+/// Checks a read against the writes, by questions 2 and 3 of the header. Its value was first read
+/// at the position `first_read_at`.
 /// `changed_from` is the previous read, if that returned another value.
 fn check_read<'a>(
     key: &KeyOps<'a>,
-    read: PlacedOp<'a>,
-    since: i64,
-    changed_from: Option<PlacedOp<'a>>,
+    read: PositionedOp<'a>,
+    first_read_at: i64,
+    changed_from: Option<PositionedOp<'a>>,
 ) -> Option<Conflict<'a>> {
-    let PlacedOp { position, op } = read;
-    let last_write = key.until(position).last().copied();
+    let PositionedOp { position, op } = read;
+    let last_write = key.writes_up_to(position).last().copied();
     if *op.value == Value::Null {
         // Nil is correct only if no write lies at or before this position.
-        let PlacedOp {
+        let PositionedOp {
             position: at,
             op: with,
         } = last_write?;
@@ -362,7 +389,7 @@ fn check_read<'a>(
         return Some(Conflict { why, with });
     }
 
-    let Some(&write) = key.written.get(op.value) else {
+    let Some(&write) = key.write_by_value.get(op.value) else {
         let why = format!(
             "a read returned {}, which was never written",
             brief(op.value)
@@ -371,15 +398,15 @@ fn check_read<'a>(
     };
 
     // A write of unknown outcome lies at or before the first read of its value.
-    let write = PlacedOp {
-        position: write.position.unwrap_or(since),
+    let write = PositionedOp {
+        position: write.position.unwrap_or(first_read_at),
         op: write,
     };
     check_visible(write, read).or_else(|| check_current(write, read, last_write, changed_from))
 }
 
 /// Checks that the write of a value can have taken effect before its read.
-fn check_visible<'a>(write: PlacedOp<'a>, read: PlacedOp<'a>) -> Option<Conflict<'a>> {
+fn check_visible<'a>(write: PositionedOp<'a>, read: PositionedOp<'a>) -> Option<Conflict<'a>> {
     let value = || brief(read.op.value);
     let why = if read.op.completed < Some(write.op.invoked) {
         format!("a read returned {} before its write began", value())
@@ -401,20 +428,24 @@ fn check_visible<'a>(write: PlacedOp<'a>, read: PlacedOp<'a>) -> Option<Conflict
     })
 }
 
-/// Checks that the write of a value can be the last one up to its read. `write` has its latest
-/// possible position, which must lie above those of `last_write` and `changed_from`, and above 0.
+/// Checks that the write of a value can be the last one up to its read. `write` has its highest
+/// possible position. That must lie above three others:
+///
+/// - that of `last_write`, the last write with a known position up to the read, if it is another;
+/// - that of `changed_from`, a read that still returned another value;
+/// - 0, where the key is empty.
 fn check_current<'a>(
-    write: PlacedOp<'a>,
-    read: PlacedOp<'a>,
-    last_write: Option<PlacedOp<'a>>,
-    changed_from: Option<PlacedOp<'a>>,
+    write: PositionedOp<'a>,
+    read: PositionedOp<'a>,
+    last_write: Option<PositionedOp<'a>>,
+    changed_from: Option<PositionedOp<'a>>,
 ) -> Option<Conflict<'a>> {
     let value = || brief(read.op.value);
-    let latest = write.position;
+    let written_by = write.position;
 
     if let Some(other) = last_write
         && !std::ptr::eq(other.op, write.op)
-        && other.position >= latest
+        && other.position >= written_by
     {
         let why = format!(
             "a read at position {} returned {}, though a write had replaced it at {}",
@@ -429,10 +460,10 @@ fn check_current<'a>(
     }
 
     if let Some(other) = changed_from
-        && other.position >= latest
+        && other.position >= written_by
     {
         let why = format!(
-            "{} was written by position {latest}, and replaced when a read at {} returned {}",
+            "{} was written by position {written_by}, and replaced when a read at {} returned {}",
             value(),
             other.position,
             brief(other.op.value)
@@ -443,9 +474,9 @@ fn check_current<'a>(
         });
     }
 
-    if latest <= 0 {
+    if written_by <= 0 {
         let why = format!(
-            "a read at position {latest} returned {}, before any write",
+            "a read at position {written_by} returned {}, before any write",
             value()
         );
         return Some(Conflict {
@@ -466,9 +497,9 @@ mod tests {
     /// An operation of a sequential history: its process, name, argument and outcome.
     type OpSpec = (u64, &'static str, i64, Outcome);
 
-    fn history(latest: &[OpSpec]) -> History {
+    fn history(specs: &[OpSpec]) -> History {
         let mut events = Vec::new();
-        for (process, f, argument, outcome) in latest {
+        for (process, f, argument, outcome) in specs {
             let argument = match *f {
                 SET => Value::Int(*argument),
                 _ => Value::Null,
@@ -496,8 +527,8 @@ mod tests {
         Outcome::Ok(Value::List(vec![value, Value::Int(position)]))
     }
 
-    fn broken(latest: &[OpSpec]) -> Option<&'static str> {
-        match check(&history(latest)).expect("a history").verdict {
+    fn violated_property(specs: &[OpSpec]) -> Option<&'static str> {
+        match check(&history(specs)).expect("a history").verdict {
             Verdict::Invalid(witness) => Some(witness.property),
             _ => None,
         }
@@ -513,22 +544,22 @@ mod tests {
 
     #[test]
     fn an_old_read_is_right_as_of_its_position() {
-        let latest = [
+        let specs = [
             set(1, 7, 1),
             set(1, 8, 3),
             get(2, Some(7), 2),
             get(2, Some(8), 3),
             get(3, None, 0),
         ];
-        assert_eq!(broken(&latest), None);
-        let report = check(&history(&latest)).unwrap();
+        assert_eq!(violated_property(&specs), None);
+        let report = check(&history(&specs)).unwrap();
         assert_eq!((report.reads, report.stale), (3, 2));
     }
 
     #[test]
     fn each_property_can_be_broken() {
-        let written = [set(1, 7, 1), set(1, 8, 3)];
-        let then = |latest: OpSpec| broken(&[written.clone().to_vec(), vec![latest]].concat());
+        let writes = [set(1, 7, 1), set(1, 8, 3)];
+        let then = |op: OpSpec| violated_property(&[writes.clone().to_vec(), vec![op]].concat());
         for wrong in [
             get(2, Some(7), 3),
             get(2, Some(8), 2),
@@ -542,7 +573,7 @@ mod tests {
         assert_eq!(then(set(2, 9, 3)), Some("Write Order"));
         let failed = (1, SET, 5, Outcome::Fail);
         let read_all_the_same = [failed, get(2, Some(5), 1)];
-        assert_eq!(broken(&read_all_the_same), Some("Local Reads"));
+        assert_eq!(violated_property(&read_all_the_same), Some("Local Reads"));
     }
 
     #[test]
@@ -556,7 +587,7 @@ mod tests {
             get(2, Some(5), 2),
             get(2, Some(5), 3),
         ];
-        assert_eq!(broken(&fine), None);
+        assert_eq!(violated_property(&fine), None);
         let torn = [
             open,
             set(1, 7, 1),
@@ -564,7 +595,7 @@ mod tests {
             get(2, Some(5), 2),
             get(2, Some(5), 6),
         ];
-        assert_eq!(broken(&torn), Some("Local Reads"));
+        assert_eq!(violated_property(&torn), Some("Local Reads"));
     }
 
     #[test]
@@ -575,15 +606,15 @@ mod tests {
         assert!(check(&history(&bare)).is_err());
     }
 
-    /// Returns whether the open writes can be positioned so that every read is correct, by trying
-    /// all positions.
-    fn reads_fit(latest: &[OpSpec]) -> bool {
-        let open: Vec<usize> = (0..latest.len())
-            .filter(|place| latest[*place].1 == SET && latest[*place].3 == Outcome::Info)
+    /// Returns whether the *open* writes, those of unknown outcome, can be positioned so that every
+    /// read is correct. Tries all positions, by counting through `chosen` like an odometer.
+    fn reads_fit(specs: &[OpSpec]) -> bool {
+        let open: Vec<usize> = (0..specs.len())
+            .filter(|place| specs[*place].1 == SET && specs[*place].3 == Outcome::Info)
             .collect();
         let mut chosen = vec![0; open.len()];
         loop {
-            if fits(latest, &open, &chosen) {
+            if fits(specs, &open, &chosen) {
                 return true;
             }
             let Some(next) = chosen.iter().position(|place| *place < PLACES) else {
@@ -601,53 +632,54 @@ mod tests {
     /// effect.
     const PLACES: i64 = (POSITIONS + 1) * SPREAD;
 
-    fn fits(latest: &[OpSpec], open: &[usize], chosen: &[i64]) -> bool {
-        let mut stands: Vec<(i64, i64)> = Vec::new();
-        for (place, (_, f, value, outcome)) in latest.iter().enumerate() {
+    /// Returns whether every read is correct if the write `specs[open[i]]` has the spread position
+    /// `chosen[i]`.
+    fn fits(specs: &[OpSpec], open: &[usize], chosen: &[i64]) -> bool {
+        let mut applied_writes: Vec<(i64, i64)> = Vec::new();
+        for (place, (_, f, value, outcome)) in specs.iter().enumerate() {
             match outcome {
                 Outcome::Ok(Value::List(pair)) if *f == SET => {
                     let Value::Int(position) = pair[1] else {
                         continue;
                     };
-                    stands.push((position * SPREAD, *value));
+                    applied_writes.push((position * SPREAD, *value));
                 }
                 Outcome::Info if *f == SET => {
                     let at = open.iter().position(|open| *open == place);
                     let at = chosen[at.expect("an open write")];
                     if at < PLACES && at % SPREAD > 0 {
-                        stands.push((at, *value));
+                        applied_writes.push((at, *value));
                     }
                 }
                 _ => {}
             }
         }
-        let mut places: Vec<i64> = stands.iter().map(|(at, _)| *at).collect();
+        let mut places: Vec<i64> = applied_writes.iter().map(|(at, _)| *at).collect();
         places.sort_unstable();
         places.dedup();
-        if places.len() < stands.len() {
+        if places.len() < applied_writes.len() {
             return false;
         }
-        latest
-            .iter()
-            .enumerate()
-            .all(|(place, (_, f, _, outcome))| {
-                let (GET, Outcome::Ok(Value::List(pair))) = (*f, outcome) else {
-                    return true;
-                };
-                let Value::Int(position) = pair[1] else {
-                    return false;
-                };
-                let seen = stands.iter().filter(|(at, _)| *at <= position * SPREAD);
-                let last = seen.max_by_key(|(at, _)| *at).map(|(_, value)| *value);
-                let is_begun = |value: i64| {
-                    let write = latest
-                        .iter()
-                        .position(|(_, f, of, _)| *f == SET && *of == value);
-                    write.is_some_and(|write| write < place)
-                };
-                let expected = last.map_or(Value::Null, Value::Int);
-                expected == pair[0] && last.is_none_or(is_begun)
-            })
+        specs.iter().enumerate().all(|(place, (_, f, _, outcome))| {
+            let (GET, Outcome::Ok(Value::List(pair))) = (*f, outcome) else {
+                return true;
+            };
+            let Value::Int(position) = pair[1] else {
+                return false;
+            };
+            let seen = applied_writes
+                .iter()
+                .filter(|(at, _)| *at <= position * SPREAD);
+            let last = seen.max_by_key(|(at, _)| *at).map(|(_, value)| *value);
+            let is_begun = |value: i64| {
+                let write = specs
+                    .iter()
+                    .position(|(_, f, of, _)| *f == SET && *of == value);
+                write.is_some_and(|write| write < place)
+            };
+            let expected = last.map_or(Value::Null, Value::Int);
+            expected == pair[0] && last.is_none_or(is_begun)
+        })
     }
 
     fn outcome() -> impl Strategy<Value = u8> {
@@ -662,13 +694,13 @@ mod tests {
         fn verdicts_on_reads_agree_with_brute_force(
             drawn in prop::collection::vec((any::<bool>(), outcome(), 0..=POSITIONS, 0..6_i64), 1..7)
         ) {
-            let mut latest: Vec<OpSpec> = Vec::new();
+            let mut specs: Vec<OpSpec> = Vec::new();
             let mut position = 0;
             let mut open = 0;
             for (place, (writes, outcome, drawn, value)) in drawn.into_iter().enumerate() {
                 let process = place as u64;
                 let own = place as i64 + 1;
-                latest.push(match (writes, outcome) {
+                specs.push(match (writes, outcome) {
                     (true, 0) => (process, SET, own, Outcome::Fail),
                     (true, 1 | 2) if open < 2 => {
                         open += 1;
@@ -681,7 +713,7 @@ mod tests {
                     (false, _) => get(process, (value > 0).then_some(value), drawn),
                 });
             }
-            prop_assert_eq!(broken(&latest).is_none(), reads_fit(&latest), "{:?}", latest);
+            prop_assert_eq!(violated_property(&specs).is_none(), reads_fit(&specs), "{:?}", specs);
         }
     }
 }

@@ -9,9 +9,18 @@
 //!    |- read [1] -|   |- read [] -|
 //! ```
 //!
-//! An add with an unknown outcome never ends. No read may have an element twice, or one that no add
-//! had begun to add, or whose adds have all failed. Each read is checked by itself, so there is no
-//! search, and the same code checks a history while it is recorded.
+//! An add with an unknown outcome never ends, so every later read may have its element or lack it.
+//! A read is wrong in these cases:
+//!
+//! | violation | the read |
+//! |---|---|
+//! | `unadded-element` | has an element whose adds have not begun, or have all failed |
+//! | `duplicate-elements` | has an element twice |
+//! | `missing-element` | lacks an element that was acknowledged before the read began |
+//!
+//! Each read is checked by itself, so there is no search, and the same code checks a history while
+//! it is recorded. An add may fail after a read has returned its element, so a failed add can
+//! reveal a violation too.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Event, Header, History, HistoryError, Kind, Nil, Process, Value};
@@ -24,36 +33,43 @@ use crate::{Spec, Specification, Verdict, brief};
 /// Checks the `add` and `read` operations of sets, one event at a time.
 #[non_exhaustive]
 pub struct RegularSets {
+    /// Parses calls and responses, and has the initial elements.
     spec: Set,
+    /// The meaning of a read that returns nil.
     nil: Nil,
+    /// The set of each key.
     sets: FxHashMap<Value, SetState>,
     /// The open operation of each process.
     open: FxHashMap<u64, OpenCall>,
 }
 
+/// The index of an operation's invocation in the history. A counterexample names operations by it.
+type OperationIndex = u64;
+
 struct OpenCall {
     call: ElementsCall,
     key: Value,
-    invoked: u64,
-    /// The number of elements that the set had acknowledged when the call began.
-    acknowledged: usize,
+    invoked: OperationIndex,
+    /// The length of `SetState::acknowledged` when the call began. A read must return that prefix.
+    acknowledged_before: usize,
 }
 
 #[derive(Default)]
 struct SetState {
     /// The acknowledged elements in order, each with its add; `None` for an initial element.
-    acknowledged: Vec<(Value, Option<u64>)>,
+    acknowledged: Vec<(Value, Option<OperationIndex>)>,
     elements: FxHashMap<Value, ElementState>,
 }
 
 #[derive(Default)]
 struct ElementState {
-    /// The number of the element's adds that have begun, and have not failed.
+    /// The number of the element's adds that have begun, and have not failed. An initial element
+    /// begins with one. A read may return the element only while this is above 0.
     adds: usize,
     /// The last add of the element that failed.
-    failed_add: Option<u64>,
+    failed_add: Option<OperationIndex>,
     /// The first read that returned the element.
-    first_read: Option<u64>,
+    first_read: Option<OperationIndex>,
 }
 
 /// Returns true if a history consists of operations on sets that only grow.
@@ -71,13 +87,15 @@ pub(crate) fn check(history: &History, nil: Option<Nil>) -> Result<ValueReport, 
         RegularSets::new(&history.header).map_err(|expected| history.malformed_header(expected))?;
     sets.nil = nil.unwrap_or(sets.nil);
 
-    let mut first = None;
+    // Go on after a violation, to count all elements and to notice a malformed event.
+    let mut first_violation = None;
     for event in &history.events {
         let witness = sets.event(event);
-        first = first.or(witness.map_err(|expected| history.malformed(event.index, expected))?);
+        first_violation = first_violation
+            .or(witness.map_err(|expected| history.malformed(event.index, expected))?);
     }
 
-    let verdict = first.map_or(Verdict::Valid, Verdict::Invalid);
+    let verdict = first_violation.map_or(Verdict::Valid, Verdict::Invalid);
     let (keys, elements) = (
         sets.sets.len(),
         sets.sets.values().map(|it| it.elements.len()),
@@ -116,14 +134,14 @@ impl RegularSets {
         let unexpected = || format!("an invocation by process {process} before its completion");
         let open = self.open.remove(&process).ok_or_else(unexpected)?;
         let set = self.sets.entry(open.key.clone()).or_default();
-        let is_unknown = event.value == Value::Null && self.nil == Nil::Unknown;
+        let is_unknown_value = event.value == Value::Null && self.nil == Nil::Unknown;
         Ok(match (&open.call, event.kind) {
             (ElementsCall::Add(element), Kind::Ok) => {
                 set.acknowledged.push((element.clone(), Some(open.invoked)));
                 None
             }
             (ElementsCall::Add(element), Kind::Fail) => set.fail_add(element, &open),
-            (ElementsCall::Read, Kind::Ok) if !is_unknown => {
+            (ElementsCall::Read, Kind::Ok) if !is_unknown_value => {
                 match self.spec.returned(&open.call, &event.value)? {
                     Some(ElementsReturn::All(sorted)) => set.check_read(&sorted, &open),
                     _ => None,
@@ -155,7 +173,7 @@ impl RegularSets {
             call,
             key,
             invoked: event.index,
-            acknowledged: set.acknowledged.len(),
+            acknowledged_before: set.acknowledged.len(),
         };
         self.open.insert(process, open);
         Ok(())
@@ -183,6 +201,7 @@ impl SetState {
         Some(unadded(element, &add.key, read, state.failed_add))
     }
 
+    /// Returns the first violation in the elements that a read has returned.
     fn check_read(&mut self, sorted: &[Value], read: &OpenCall) -> Option<Witness> {
         for element in sorted {
             match self.elements.get_mut(element) {
@@ -208,7 +227,7 @@ impl SetState {
     }
 
     fn find_missing(&self, sorted: &[Value], read: &OpenCall) -> Option<Witness> {
-        let due = self.acknowledged[..read.acknowledged].iter();
+        let due = self.acknowledged[..read.acknowledged_before].iter();
         let missing = Vec::from_iter(due.filter(|(it, _)| sorted.binary_search(it).is_err()));
         let ((first, add), others) = missing.split_first()?;
 
@@ -228,7 +247,12 @@ impl SetState {
 }
 
 /// Builds the counterexample for a read of an element that no add explains.
-fn unadded(element: &Value, key: &Value, read: u64, failed_add: Option<u64>) -> Witness {
+fn unadded(
+    element: &Value,
+    key: &Value,
+    read: OperationIndex,
+    failed_add: Option<OperationIndex>,
+) -> Witness {
     let how = match failed_add {
         Some(_) => "whose add failed",
         None => "which no client had begun to add",

@@ -13,7 +13,10 @@
 //! 3..4   read -> 1
 //! ```
 //!
-//! An operation without a response is *optional*: the order may leave it out.
+//! An operation without a response is *optional*: the order may leave it out. An optional read is
+//! always left out, since it changes nothing and has no response to explain.
+//!
+//! All sets of operations are bit sets, in which bit `i` stands for the operation at index `i`.
 //!
 //! The time is exponential in the number of concurrent operations. For recorded histories, use
 //! [`crate::linearizability`].
@@ -72,8 +75,8 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     call_at: F,
     /// For each operation, the set of those that must precede it. The caller fills it in.
     pub(crate) before: [u64; OPERATIONS_MAX],
-    /// For each operation, the optional ones that may not follow it: once it is placed, they are
-    /// left out. Only `keep_near` sets this restriction; otherwise the list is empty.
+    /// For each operation, the optional ones that are left out for good if that operation is placed
+    /// before them. Only `keep_near` sets this restriction; otherwise the list is empty.
     omitted_by: Vec<u64>,
     /// The operations that may be placed.
     all: u64,
@@ -82,7 +85,7 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     /// The operations that change no state.
     read_only: u64,
     /// The dead ends so far: each is a set of placed operations, and the state after them.
-    refuted: FxHashSet<(u64, S::State)>,
+    dead_ends: FxHashSet<(u64, S::State)>,
     /// The number of dead ends beyond which the search gives up.
     pub(crate) dead_ends_max: usize,
     /// The placed operations, in order.
@@ -103,7 +106,7 @@ where
             all,
             required: 0,
             read_only: 0,
-            refuted: FxHashSet::default(),
+            dead_ends: FxHashSet::default(),
             dead_ends_max: usize::MAX,
             order: OpOrder::default(),
             call_at,
@@ -147,16 +150,17 @@ where
 
     /// Returns true if the search stopped before it had tried all orders.
     pub(crate) fn has_given_up(&self) -> bool {
-        self.refuted.len() > self.dead_ends_max
+        self.dead_ends.len() > self.dead_ends_max
     }
 
-    /// Returns true if the operations that are not in `placed` can follow `state`.
+    /// Returns true if the order can be completed from `state`, which the operations in `placed`
+    /// have led to. After false, the caller must cut `order` back.
     fn explains_rest(&mut self, placed: u64, state: S::State) -> bool {
         let placed = self.place_reads(placed, &state);
         if self.required & !placed == 0 {
             return true;
         }
-        if !self.refuted.is_empty() && self.refuted.contains(&(placed, state.clone())) {
+        if !self.dead_ends.is_empty() && self.dead_ends.contains(&(placed, state.clone())) {
             return false;
         }
 
@@ -185,22 +189,23 @@ where
             self.order.length = length;
         }
 
-        self.refuted.insert((placed, state));
+        self.dead_ends.insert((placed, state));
         false
     }
 
     /// Places all reads that are possible now. They change no state, so placing them early loses no
-    /// order, and the search never takes them back.
+    /// order, and the search need not try them later instead. One read may let another follow, so
+    /// this repeats until no more fit.
     fn place_reads(&mut self, mut placed: u64, state: &S::State) -> u64 {
         loop {
-            let before = placed;
+            let placed_earlier = placed;
             for index in set_bits(self.read_only & self.required & !placed) {
                 if self.may_be_next(index, placed) && self.step(index, state).is_some() {
                     placed |= 1 << index;
                     self.order.push(index);
                 }
             }
-            if placed == before {
+            if placed == placed_earlier {
                 return placed;
             }
         }
@@ -223,6 +228,7 @@ where
 /// An order in which operations take effect, as a list of their indices.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpOrder {
+    /// The indices. Only the first `length` count.
     places: [u8; OPERATIONS_MAX],
     length: u8,
 }

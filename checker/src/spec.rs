@@ -1,5 +1,9 @@
-//! The sequential specifications by name, as the command line and the headers of histories use
-//! them.
+//! `Spec` names a sequential specification, as the command line and the headers of histories do.
+//! The specifications themselves are types in `specification`, and `by_type!` maps a name to its
+//! type. The methods say which operations and flags go with each.
+//!
+//! `Spec::Own` is a specification outside the list: either a Rust type, or a *model* that a user
+//! supplies at run time, such as a program in another language.
 
 use std::str::FromStr;
 use std::sync::LazyLock;
@@ -59,12 +63,12 @@ static ETCD: LazyLock<Spec> = LazyLock::new(|| {
     Spec::own::<Etcd>(etcd_robustness::WORKLOAD, about, Etcd::FUNCTIONS)
 });
 
-/// Calls a generic function with the type behind a specification. For registers and user-defined
-/// specifications, evaluates `$registers` instead.
+/// Calls a generic function with the type behind a specification. The three plain registers and
+/// `Spec::Own` have no type in this table, so for them it evaluates `$otherwise`.
 macro_rules! by_type {
-    ($spec:expr, $registers:expr, $function:ident $(, $argument:expr)*) => {
+    ($spec:expr, $otherwise:expr, $function:ident $(, $argument:expr)*) => {
         match $spec {
-            Spec::Register | Spec::CasRegister | Spec::Kv | Spec::Own(_) => $registers,
+            Spec::Register | Spec::CasRegister | Spec::Kv | Spec::Own(_) => $otherwise,
             Spec::VersionedRegister => $function::<crate::specification::VersionedRegister>($($argument),*),
             Spec::RmwRegister => $function::<crate::specification::RmwRegister>($($argument),*),
             Spec::MultiRegister => $function::<crate::specification::MultiRegister>($($argument),*),
@@ -152,11 +156,13 @@ impl Spec {
     }
 
     /// Returns true if a history with an operation of this name may be meant for this
-    /// specification. That is true of all its operations, except that the updates of `rmw-register`
-    /// that a counter also has do not count.
+    /// specification. `verify` uses this to suggest specifications for a history.
+    ///
+    /// A specification allows all its operations, with one exception. Both `counter` and
+    /// `rmw-register` have `add`, and such an update suggests only the counter.
     pub fn allows(self, f: &str) -> bool {
-        let is_shared = || f != "read" && Spec::Counter.allows(f);
-        self.function(f).is_some() && !(self == Spec::RmwRegister && is_shared())
+        let is_counter_update = || f != "read" && Spec::Counter.allows(f);
+        self.function(f).is_some() && !(self == Spec::RmwRegister && is_counter_update())
     }
 
     /// Returns true if keys are registers. These accept both `read` and `write`, and a store's
@@ -192,8 +198,9 @@ impl Spec {
         )
     }
 
-    /// Returns true if operations can have a condition, as a cas does. A failed operation may then
-    /// count as an observation that its condition did not hold.
+    /// Returns true if operations can have a condition. A cas needs the expected value, and an
+    /// acquire needs a free lock. With `--failed-cas`, a failed operation may then count as an
+    /// observation that its condition did not hold.
     pub const fn has_conditions(self) -> bool {
         match self {
             Spec::CasRegister | Spec::Kv | Spec::VersionedRegister | Spec::RmwRegister => true,

@@ -172,7 +172,8 @@ pub enum Effect<T> {
         /// The state after the call.
         to: T,
     },
-    /// A call that is possible in every state.
+    /// A call that is possible in every state, such as an addition to a counter. Unlike with
+    /// `Replace`, the next state may depend on the previous one.
     Total,
     /// Any other effect. This hint is always correct.
     Other,
@@ -182,13 +183,14 @@ impl<T> Effect<T> {
     pub(crate) fn change(from: T, to: T) -> Self {
         Effect::Change { from, to }
     }
-    /// Converts the states in this effect with `name`.
-    pub fn map<U>(self, mut name: impl FnMut(T) -> U) -> Effect<U> {
+
+    /// Converts the states in this effect with `convert`.
+    pub fn map<U>(self, mut convert: impl FnMut(T) -> U) -> Effect<U> {
         match self {
-            Effect::Observe(state) => Effect::Observe(state.map(name)),
-            Effect::Avoid(state) => Effect::Avoid(name(state)),
-            Effect::Replace(to) => Effect::Replace(name(to)),
-            Effect::Change { from, to } => Effect::change(name(from), name(to)),
+            Effect::Observe(state) => Effect::Observe(state.map(convert)),
+            Effect::Avoid(state) => Effect::Avoid(convert(state)),
+            Effect::Replace(to) => Effect::Replace(convert(to)),
+            Effect::Change { from, to } => Effect::change(convert(from), convert(to)),
             Effect::Total => Effect::Total,
             Effect::Other => Effect::Other,
         }

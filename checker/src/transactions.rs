@@ -37,12 +37,13 @@
 //!
 //! # Completeness
 //!
-//! For lists, the check is complete at every level: a history is valid exactly if it has a version
-//! order without an anomaly that the level forbids. Versions that nobody read can always come last.
+//! A check is complete if it calls a history valid exactly when some version order has no anomaly
+//! that the level forbids.
 //!
-//! Under snapshot isolation, two transactions that write the same key must not overlap, even if
-//! nobody reads the key. So if several appends to a list were never read, their order is unknown,
-//! like that of a register's writes.
+//! For lists, the reads show the version order, and versions that nobody read can come last. So the
+//! check is complete without a search, with one exception. Under snapshot isolation, two
+//! transactions that write the same key must not overlap, even if nobody reads the key. So the
+//! order of several unread appends matters there, and is unknown like that of a register's writes.
 //!
 //! For registers, the order of two versions is known only if a transaction read one and wrote the
 //! other. [`check`] reports what follows without a search: an invalid verdict is certain, and a
@@ -51,9 +52,10 @@
 //!
 //! Levels up to causal consistency need no search. For parallel snapshot isolation, update
 //! serializability and cursor stability, the search only looks for an order that also satisfies
-//! snapshot isolation or serializability.
+//! snapshot isolation or serializability. Such an order proves the weaker level, but its absence
+//! proves nothing. Only a history of a few transactions is then still decided, by `brute_force`.
 //!
-//! Without that search, the time is linear in the history, apart from sorting and from the bounded
+//! Without a search, the time is linear in the history, apart from sorting and from the bounded
 //! search for a witness (see `cycles`).
 
 mod analysis;
@@ -182,8 +184,9 @@ impl fmt::Display for Witness {
 /// If an operation is not a transaction, or appends a value to the same key a second time.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
     let all = Transactions::of(history)?;
-    let case = Analysis::of(&all, options.nil).map_err(|repeated| repeated.into_error(history))?;
-    Ok(case.check_level(options.level, None))
+    let analysis =
+        Analysis::of(&all, options.nil).map_err(|repeated| repeated.into_error(history))?;
+    Ok(analysis.check_level(options.level, None))
 }
 
 /// Checks an isolation level. If the version order is unknown, searches for one within limits.
@@ -197,9 +200,10 @@ pub fn decide(
     limits: &Limits,
 ) -> Result<Report, HistoryError> {
     let (budget, all) = (Budget::new(limits), Transactions::of(history)?);
-    let judged = analyze(&all, options, &budget);
-    // Keep the report, and drop the analysis, which is only needed to check other levels.
-    Ok(judged.map_err(|repeated| repeated.into_error(history))?.0)
+    let analyzed = analyze(&all, options, &budget);
+    // The analysis is only needed to check other levels.
+    let (report, _analysis) = analyzed.map_err(|repeated| repeated.into_error(history))?;
+    Ok(report)
 }
 
 #[doc(hidden)] // former names

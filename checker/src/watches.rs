@@ -64,7 +64,7 @@ struct Change<'a> {
 struct Sighting<'a> {
     revision: i64,
     change: Change<'a>,
-    by: &'a Operation,
+    operation: &'a Operation,
 }
 
 /// A watch that returned events.
@@ -76,12 +76,14 @@ struct Watch<'a> {
 /// The changes and the watches that a history records.
 #[derive(Default)]
 struct Facts<'a> {
+    /// The successful stores and erasures, in the order of their invocation.
     acknowledged: Vec<Sighting<'a>>,
     watches: Vec<Watch<'a>>,
     /// The number of operations that may have made each change.
     attempts: FxHashMap<Change<'a>, usize>,
-    /// For each key, the highest revision that a watch named as the oldest one.
-    oldest: FxHashMap<&'a Value, i64>,
+    /// For each key, the revision before which its changes are known to be compacted. A watch from
+    /// a compacted revision reports it.
+    compacted_before: FxHashMap<&'a Value, i64>,
 }
 
 /// Checks that revisions only grow, and that events come once, in order and without gaps.
@@ -124,19 +126,19 @@ impl<'a> Facts<'a> {
 
     fn add_change(
         &mut self,
-        by: &'a Operation,
+        operation: &'a Operation,
         key: &'a Value,
         value: &'a Value,
     ) -> Result<(), &'static str> {
         let change = Change { key, value };
-        match by.outcome {
+        match operation.outcome {
             Outcome::Fail => return Ok(()),
             // The key did not exist, so nothing changed.
-            Outcome::Ok(Value::Null) if by.f == ERASE => return Ok(()),
+            Outcome::Ok(Value::Null) if operation.f == ERASE => return Ok(()),
             Outcome::Ok(Value::Int(revision)) => self.acknowledged.push(Sighting {
                 revision,
                 change,
-                by,
+                operation,
             }),
             Outcome::Ok(_) => return Err("a `store` or `erase` that returns its revision"),
             Outcome::Info => {}
@@ -146,16 +148,16 @@ impl<'a> Facts<'a> {
     }
 
     /// Records a watch. Returns `None` if it is malformed.
-    fn add_watch(&mut self, by: &'a Operation, key: &'a Value) -> Option<()> {
-        let Value::Int(from) = by.argument else {
+    fn add_watch(&mut self, operation: &'a Operation, key: &'a Value) -> Option<()> {
+        let Value::Int(from) = operation.argument else {
             return None;
         };
-        let events = match &by.outcome {
+        let events = match &operation.outcome {
             Outcome::Fail | Outcome::Info => return Some(()),
             Outcome::Ok(Value::Int(oldest)) => {
-                let known = self.oldest.entry(key).or_insert(*oldest);
+                let known = self.compacted_before.entry(key).or_insert(*oldest);
                 *known = (*known).max(*oldest);
-                // Only a revision before the oldest one can have been compacted.
+                // The response says that `from` is compacted, so `oldest` must be later.
                 if *oldest <= from {
                     return None;
                 }
@@ -168,7 +170,7 @@ impl<'a> Facts<'a> {
             [Value::Int(revision), value] => Some(Sighting {
                 revision: *revision,
                 change: Change { key, value },
-                by,
+                operation,
             }),
             _ => None,
         };
@@ -192,7 +194,7 @@ impl<'a> Facts<'a> {
 
         let by_key = changes
             .values()
-            .map(|seen| ((seen.change.key, seen.revision), seen));
+            .map(|sighting| ((sighting.change.key, sighting.revision), sighting));
         let by_key = by_key.collect();
         for watch in &self.watches {
             watch.check_order()?;
@@ -204,18 +206,21 @@ impl<'a> Facts<'a> {
     /// Checks that each change is above every revision that a client had seen when it began.
     fn check_growth(&self) -> Result<(), Witness> {
         let mut by_end: Vec<&Sighting<'_>> = self.sightings().collect();
-        by_end.sort_by_key(|seen| seen.by.completed);
+        by_end.sort_by_key(|sighting| sighting.operation.completed);
         let mut by_end = by_end.into_iter().peekable();
 
+        // Go through the changes in the order of their invocation. `highest` is the highest
+        // revision among the responses that had arrived by then.
         let mut highest: Option<&Sighting<'_>> = None;
         for later in &self.acknowledged {
-            while let Some(seen) = by_end.next_if(|seen| seen.by.completed < Some(later.by.invoked))
+            while let Some(sighting) = by_end
+                .next_if(|sighting| sighting.operation.completed < Some(later.operation.invoked))
             {
-                if highest.is_none_or(|highest| highest.revision < seen.revision) {
-                    highest = Some(seen);
+                if highest.is_none_or(|highest| highest.revision < sighting.revision) {
+                    highest = Some(sighting);
                 }
             }
-            if let Some(earlier) = highest.filter(|seen| seen.revision >= later.revision) {
+            if let Some(earlier) = highest.filter(|sighting| sighting.revision >= later.revision) {
                 let why = format!(
                     "{} got revision {}, although a client had seen revision {} before it began",
                     later.describe(),
@@ -231,19 +236,24 @@ impl<'a> Facts<'a> {
     /// Returns the first sighting of each revision, or a witness if two sightings disagree.
     fn changes_by_revision(&self) -> Result<BTreeMap<i64, Sighting<'a>>, Witness> {
         let mut changes = BTreeMap::new();
-        for seen in self.sightings() {
-            let first = match changes.entry(seen.revision) {
+        for sighting in self.sightings() {
+            let first = match changes.entry(sighting.revision) {
                 Entry::Vacant(place) => {
-                    place.insert(*seen);
+                    place.insert(*sighting);
                     continue;
                 }
                 Entry::Occupied(place) => *place.get(),
             };
-            // Two acknowledgements are two changes, even if both erase the same key.
-            if first.change != seen.change || seen.by.f != WATCH {
-                let (one, other) = (first.describe(), seen.describe());
-                let why = format!("revision {} holds {one}, and also {other}", seen.revision);
-                return Err(seen.witness("shared-revision", why, &first));
+            // A watch may repeat a known change. But acknowledgements come first in `sightings`, so
+            // any other repetition is a second acknowledgement. That is a second change, even if
+            // both erase the same key.
+            if first.change != sighting.change || sighting.operation.f != WATCH {
+                let (one, other) = (first.describe(), sighting.describe());
+                let why = format!(
+                    "revision {} holds {one}, and also {other}",
+                    sighting.revision
+                );
+                return Err(sighting.witness("shared-revision", why, &first));
             }
         }
         Ok(changes)
@@ -252,25 +262,25 @@ impl<'a> Facts<'a> {
     /// Checks that an operation can have made each change.
     fn check_origins(&self, changes: &BTreeMap<i64, Sighting<'a>>) -> Result<(), Witness> {
         // Count the acknowledgements first, so that any surplus is blamed on a watch's event.
-        let mut in_turn: Vec<&Sighting<'_>> = changes.values().collect();
-        in_turn.sort_by_key(|seen| seen.by.f == WATCH);
+        let mut acknowledged_first: Vec<&Sighting<'_>> = changes.values().collect();
+        acknowledged_first.sort_by_key(|sighting| sighting.operation.f == WATCH);
 
         let mut counted: FxHashMap<Change<'_>, (usize, &Sighting<'_>)> = FxHashMap::default();
-        for seen in in_turn {
-            let (count, first) = counted.entry(seen.change).or_insert((0, seen));
+        for sighting in acknowledged_first {
+            let (count, first) = counted.entry(sighting.change).or_insert((0, sighting));
             *count += 1;
-            let attempts = self.attempts.get(&seen.change).copied().unwrap_or(0);
+            let attempts = self.attempts.get(&sighting.change).copied().unwrap_or(0);
             if *count <= attempts {
                 continue;
             }
 
-            let (property, fault) = match attempts {
+            let (property, problem) = match attempts {
                 0 => ("unexpected", "which no client made"),
                 _ => ("duplicate-event", "more often than clients made it"),
             };
-            let (change, revision) = (seen.describe(), seen.revision);
-            let why = format!("a watch returned {change} at revision {revision}, {fault}");
-            return Err(seen.witness(property, why, first));
+            let (change, revision) = (sighting.describe(), sighting.revision);
+            let why = format!("a watch returned {change} at revision {revision}, {problem}");
+            return Err(sighting.witness(property, why, first));
         }
         Ok(())
     }
@@ -278,9 +288,13 @@ impl<'a> Facts<'a> {
     /// The acknowledged change with the highest revision, for each key.
     fn last_changes(&self) -> BTreeMap<&'a Value, &Sighting<'a>> {
         let mut in_order: Vec<&Sighting<'a>> = self.acknowledged.iter().collect();
-        in_order.sort_by_key(|seen| seen.revision);
+        in_order.sort_by_key(|sighting| sighting.revision);
         let mut last = BTreeMap::new();
-        last.extend(in_order.into_iter().map(|seen| (seen.change.key, seen)));
+        last.extend(
+            in_order
+                .into_iter()
+                .map(|sighting| (sighting.change.key, sighting)),
+        );
         last
     }
 
@@ -291,13 +305,13 @@ impl<'a> Facts<'a> {
         // A compacted change is excused, but not if no watch returned any event: a store that calls
         // everything compacted has shown nothing.
         if self.events().next().is_some() {
-            unseen.retain(|key, last| Some(&last.revision) >= self.oldest.get(key));
+            unseen.retain(|key, last| Some(&last.revision) >= self.compacted_before.get(key));
         }
         for event in self.events() {
             let key = event.change.key;
             if unseen
                 .get(key)
-                .is_some_and(|seen| seen.revision <= event.revision)
+                .is_some_and(|sighting| sighting.revision <= event.revision)
             {
                 unseen.remove(key);
             }
@@ -345,6 +359,7 @@ impl<'a> Watch<'a> {
         let Some(first) = self.events.first() else {
             return Ok(());
         };
+        // The events must match the key's known changes from `self.from` on, one by one.
         let due = changes.range((first.change.key, self.from)..);
         for (event, (_, due)) in self.events.iter().zip(due) {
             if event.revision != due.revision {
@@ -372,7 +387,7 @@ impl Sighting<'_> {
     }
 
     fn witness(&self, property: &'static str, why: String, other: &Sighting<'_>) -> Witness {
-        let both = [self.by.invoked, other.by.invoked];
+        let both = [self.operation.invoked, other.operation.invoked];
         Witness::new(property, self.change.key, why, both.into_iter())
     }
 }

@@ -1,4 +1,12 @@
 //! Runs the checkers of transactions and of banks, and reports their results.
+//!
+//! Transactions are first checked at the requested isolation level (`at_level`). Unless they
+//! satisfy it, the other levels are tried too, so that the report can say "not serializable, but
+//! snapshot isolation holds". The three public functions differ only in their optional arguments,
+//! and the last one does the work.
+//!
+//! A bank's history has transfers between accounts, and reads of all balances. It has its own
+//! checker (`check_bank`), which knows only two levels.
 
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, Nil, Value};
@@ -87,8 +95,8 @@ pub fn of_transactions_with_notice(
     // Checking the other levels only adds to the report, so it gets a few seconds at most.
     let levels = analysis.levels(known, &follow_up_limits(&budget));
 
-    // The other levels may settle an unknown verdict: a stronger level may hold, or a weaker level
-    // may be violated.
+    // The other levels may settle an unknown verdict. The requested level holds if a stronger one
+    // does, and is violated if a weaker one is.
     if report.verdict == Conclusion::Unknown {
         if levels.holds(level) == Some(true) {
             report.verdict = Conclusion::Valid;
@@ -127,26 +135,26 @@ pub(super) fn at_level<'a>(
     names: ClientNames<'_>,
 ) -> Result<LevelCheck<'a>, transactions::DuplicateAppend> {
     let options = transactions::Options { level, nil };
-    let (judged, analysis) = transactions::analyze(all, &options, &Budget::new(limits))?;
+    let (result, analysis) = transactions::analyze(all, &options, &Budget::new(limits))?;
 
-    let keys = count_keys(judged.keys);
+    let keys = count_keys(result.keys);
     let about = format!(
         "{} transactions on {keys}, {} reads, {level}",
-        judged.operations, judged.reads
+        result.operations, result.reads
     );
     let summary = Summary {
         about,
-        operations: judged.operations,
-        completed_ok: judged.completed_ok,
-        keys: judged.keys,
+        operations: result.operations,
+        completed_ok: result.completed_ok,
+        keys: result.keys,
     };
-    let describe = |witness: &_| describe_anomalies(witness, &judged, names);
-    let mut report = CheckerReport::new(&judged.verdict, describe, summary);
+    let describe = |witness: &_| describe_anomalies(witness, &result, names);
+    let mut report = CheckerReport::new(&result.verdict, describe, summary);
 
     if let Some(reason) = &mut report.reason
-        && judged.unordered_keys > 0
+        && result.unordered_keys > 0
     {
-        let keys = count_keys(judged.unordered_keys);
+        let keys = count_keys(result.unordered_keys);
         *reason += &format!("; no anomaly was found without the order of the writes to {keys}");
     }
     // A higher limit only helps if the check reached one.
@@ -162,10 +170,10 @@ pub(super) fn at_level<'a>(
 /// Describes a counterexample, and names the other anomalies that were found.
 fn describe_anomalies(
     witness: &transactions::Witness,
-    judged: &transactions::Report,
+    result: &transactions::Report,
     names: ClientNames<'_>,
 ) -> String {
-    let others: Vec<&str> = judged
+    let others: Vec<&str> = result
         .anomalies
         .iter()
         .filter(|&&anomaly| anomaly != witness.anomaly)
@@ -194,7 +202,7 @@ pub(super) fn check_bank(
         negative_balances: overdrafts,
         initial: None,
     };
-    let (level, judged) = if snapshots {
+    let (level, result) = if snapshots {
         (
             Level::SnapshotIsolation,
             bank::decide_snapshots(history, &options, limits)?,
@@ -206,9 +214,10 @@ pub(super) fn check_bank(
         )
     };
 
-    // If only the order is wrong, the user may have asked for more than the system claims.
-    let mut hint = describe_wrong_totals(&judged);
-    if let Verdict::Invalid(witness) = &judged.verdict
+    let mut hint = describe_wrong_totals(&result);
+    // If only the order is wrong, the user may have asked for more than the system claims. So try
+    // the weaker level.
+    if let Verdict::Invalid(witness) = &result.verdict
         && witness.anomaly.is_of_order()
         && !snapshots
     {
@@ -226,8 +235,10 @@ pub(super) fn check_bank(
         text.extend(hint);
         text
     };
-    let summary = summarize_bank(history, &judged, level);
-    let mut report = CheckerReport::new(&judged.verdict, describe, summary);
+    let summary = summarize_bank(history, &result, level);
+    let mut report = CheckerReport::new(&result.verdict, describe, summary);
+    // Only an unknown verdict has a reason. The totals are checked first, so it was the search that
+    // reached a limit.
     if let Some(reason) = &mut report.reason {
         *reason += " during the search for an order; every total is right";
         report.limited = true;
@@ -236,12 +247,12 @@ pub(super) fn check_bank(
 }
 
 /// Returns a line that lists the wrong totals that reads found, if there are any.
-fn describe_wrong_totals(judged: &bank::Report) -> Option<String> {
-    if judged.wrong_totals.is_empty() {
+fn describe_wrong_totals(result: &bank::Report) -> Option<String> {
+    if result.wrong_totals.is_empty() {
         return None;
     }
 
-    let totals: Vec<String> = judged
+    let totals: Vec<String> = result
         .wrong_totals
         .iter()
         .map(|(total, reads)| format!("{total} ({reads}×)"))
@@ -249,7 +260,7 @@ fn describe_wrong_totals(judged: &bank::Report) -> Option<String> {
     Some(format!("\nWrong totals: {}\n", totals.join(", ")))
 }
 
-fn summarize_bank(history: &History, judged: &bank::Report, level: Level) -> Summary {
+fn summarize_bank(history: &History, result: &bank::Report, level: Level) -> Summary {
     // If the header has no initial balances, the expected total comes from the first read.
     let source = match history.header.initial {
         Value::Null => " according to the first read",
@@ -258,10 +269,10 @@ fn summarize_bank(history: &History, judged: &bank::Report, level: Level) -> Sum
     Summary {
         about: format!(
             "{} reads of {} accounts, {} in all{source}, {level}",
-            judged.reads, judged.accounts, judged.total
+            result.reads, result.accounts, result.total
         ),
-        operations: judged.operations,
-        completed_ok: judged.completed_ok,
-        keys: judged.accounts,
+        operations: result.operations,
+        completed_ok: result.completed_ok,
+        keys: result.accounts,
     }
 }

@@ -5,6 +5,10 @@
 //! - `of_packed` takes a history in a compact form, which saves memory if it is long.
 //! - [`of_tied`] takes a history with *tied* events, to which a coarse clock gave the same time.
 //!   The parser of the file had to guess their order, and the check does not trust that guess.
+//!
+//! An *order* is a linearization. All three search for one, with a single exception. An operation
+//! on a *multi-register* reads and writes several registers at once, which makes a search very
+//! slow. So `check_order` hands such a history to the checker of transactions.
 
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, PackedHistory, Value};
@@ -28,7 +32,7 @@ pub(super) fn check_order(
     names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
     match (options.spec, options.engine) {
-        (Spec::MultiRegister, None) => check_registers(history, options, names),
+        (Spec::MultiRegister, None) => check_multi_register(history, options, names),
         _ => search_order(history, options, names),
     }
 }
@@ -93,7 +97,7 @@ pub struct TiedOrderReport {
 ///
 /// Returns `None` if the specification or the engine does not support that order.
 pub fn of_tied(history: &Prepared<'_>, options: &Options) -> Option<TiedOrderReport> {
-    // Transactions on several registers are too hard for a search.
+    // A multi-register needs the checker of transactions, because it is too hard for this search.
     if options.engine.is_some() || options.spec == Spec::MultiRegister {
         return None;
     }
@@ -146,12 +150,12 @@ fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> Ch
 
 /// Checks a multi-register as strictly serializable transactions. That is the same question, and
 /// the dependencies between transactions often answer it without a search.
-fn check_registers(
+fn check_multi_register(
     history: &History,
     options: &Options,
     names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
-    // The specification decides which histories are malformed.
+    // Parse the history only for its errors, so that a malformed one is refused as by the search.
     drop(Prepared::new(history, options)?);
 
     // Only the search supports a different initial value for each register.

@@ -13,6 +13,10 @@
 //!   is the same, but a read that overlaps a write may return anything.
 //! - The three kinds of causal consistency are defined at `is_causal`, and the four session
 //!   guarantees at `ReadViews::holds`.
+//!
+//! `has_property` is the entry point. A world lists its operations in the order of their
+//! invocations, and sets of operations are bit masks. The functions `any_…` enumerate orders, and
+//! stop at the first one that their callback accepts.
 
 use tribunal_histories::{FailedCas, History, Operation, Outcome, Value};
 
@@ -81,12 +85,12 @@ fn possible_worlds(history: &History) -> Vec<Vec<RegisterOp>> {
     // `chosen` is a bit mask over `unsure`.
     (0..1_u32 << unsure.len())
         .map(|chosen| {
-            let is_there = |at: usize| {
-                let place = unsure.iter().position(|&it| it == at);
-                place.is_none_or(|place| has_bit(chosen, place))
+            let has_happened = |at: usize| {
+                let bit = unsure.iter().position(|&it| it == at);
+                bit.is_none_or(|bit| has_bit(chosen, bit))
             };
-            let there = (0..all.len()).filter(|&at| is_there(at));
-            there.map(|at| all[at].clone()).collect()
+            let happened = (0..all.len()).filter(|&at| has_happened(at));
+            happened.map(|at| all[at].clone()).collect()
         })
         .collect()
 }
@@ -100,7 +104,8 @@ fn is_subset(mask: u32, of: u32) -> bool {
     mask & !of == 0
 }
 
-/// Returns whether a history has a property. All registers are initially nil.
+/// Returns whether a history has a property. All registers are initially nil. Only k-atomicity uses
+/// `k`.
 pub(super) fn has_property(history: &History, property: Property, k: usize) -> bool {
     match property {
         Property::Regular | Property::Safe => is_regular_or_safe(history, property),
@@ -117,7 +122,7 @@ fn satisfies(ops: &[RegisterOp], property: Property) -> bool {
         Property::Sequential => any_order(
             ops,
             &|one, other| precedes_in_session(one, other),
-            &mut |order| max_staleness(order) == Some(1),
+            &mut is_legal_order,
         ),
         Property::PerKeySequential => {
             let keys: std::collections::BTreeSet<_> = ops.iter().map(|op| &op.key).collect();
@@ -130,7 +135,7 @@ fn satisfies(ops: &[RegisterOp], property: Property) -> bool {
         Property::Causal | Property::CausalMemory | Property::CausalConvergence => {
             is_causal(&split_cas(ops), property)
         }
-        _ => has_guarantee(&split_cas(ops), property),
+        _ => has_session_guarantee(&split_cas(ops), property),
     }
 }
 
@@ -171,6 +176,18 @@ fn any_order(
         &|one, other| before(&ops[one], &ops[other]),
         &mut |order| accepts(&order.iter().map(|&at| &ops[at]).collect::<Vec<_>>()),
     )
+}
+
+/// Returns whether each read and each cas in `order` finds the newest value.
+fn is_legal_order(order: &[&RegisterOp]) -> bool {
+    max_staleness(order) == Some(1)
+}
+
+/// Returns whether the operation at index `one` precedes that at `other` in the same session.
+/// Unlike `precedes_in_session`, this also orders the halves of a split cas, which share their
+/// invocation.
+fn is_earlier_in_session(ops: &[RegisterOp], one: usize, other: usize) -> bool {
+    ops[one].session == ops[other].session && one < other
 }
 
 /// Returns the staleness of the stalest read in `order`, where 1 means the newest value. Returns
@@ -258,7 +275,7 @@ fn is_regular_or_safe(history: &History, property: Property) -> bool {
             any_order(
                 &ops,
                 &|one, other| precedes_in_time(one, other),
-                &mut |order| max_staleness(order) == Some(1),
+                &mut is_legal_order,
             )
         })
     })
@@ -266,7 +283,7 @@ fn is_regular_or_safe(history: &History, property: Property) -> bool {
 
 /// Returns whether some order of all writes, with some set of visible writes for each read,
 /// satisfies a session guarantee.
-fn has_guarantee(ops: &[RegisterOp], guarantee: Property) -> bool {
+fn has_session_guarantee(ops: &[RegisterOp], guarantee: Property) -> bool {
     let is_read = |op: &RegisterOp| matches!(op.kind, Access::Read(_) | Access::ReadOther(_));
     let (reads, writes): (Vec<usize>, Vec<usize>) =
         (0..ops.len()).partition(|&at| is_read(&ops[at]));
@@ -354,12 +371,13 @@ impl ReadViews<'_> {
 
     /// Returns whether the guarantee holds if the reads have these views.
     ///
-    /// Monotonic writes and writes-follow-reads only demand that a read sees additional, earlier
-    /// writes. A single read cannot disprove that, so by themselves they would hold for every
-    /// history. Therefore both include monotonic reads, as they do in the real checker.
+    /// Monotonic writes and writes-follow-reads only demand that a read which sees a write also
+    /// sees certain earlier writes. But a read returns only the last write in its view, so it
+    /// cannot show that earlier ones are missing. That takes a later read of its session, which
+    /// must see them too. Therefore both guarantees include monotonic reads, as they do in the real
+    /// checker.
     fn holds(&self, views: &[u32], ops: &[RegisterOp]) -> bool {
-        let in_session_order =
-            |one: usize, other: usize| ops[one].session == ops[other].session && one < other;
+        let in_session_order = |one: usize, other: usize| is_earlier_in_session(ops, one, other);
         let reads = || self.reads.iter().copied().zip(views.iter().copied());
         let writes = || {
             self.writes
@@ -418,8 +436,7 @@ impl ReadViews<'_> {
 /// - `CausalConvergence`: all reads share one order of all operations.
 fn is_causal(ops: &[RegisterOp], property: Property) -> bool {
     let count = ops.len();
-    let in_session_order =
-        |one: usize, other: usize| ops[one].session == ops[other].session && one < other;
+    let in_session_order = |one: usize, other: usize| is_earlier_in_session(ops, one, other);
     let pairs = (0..count).flat_map(|other| (0..other).map(move |one| (one, other)));
     let (session, undecided): (Vec<_>, Vec<_>) =
         pairs.partition(|&(one, other)| in_session_order(one, other));
@@ -440,7 +457,8 @@ fn is_causal(ops: &[RegisterOp], property: Property) -> bool {
                     })
                 })
             }
-            // Each operation may have its own order of its causal past.
+            // `Causal` and `CausalMemory`: each operation may have its own order of its causal
+            // past.
             _ => (0..count).all(|op| {
                 let past: Vec<usize> = (0..count)
                     .filter(|&it| precedes(it, op) || it == op)
@@ -476,7 +494,8 @@ fn is_legal(ops: &[RegisterOp], before: impl Iterator<Item = usize>, op: usize) 
 }
 
 /// Returns whether `accepts` accepts some partial order that contains `before`. Each undecided pair
-/// is tried unordered and in both directions.
+/// is tried unordered and in both directions. `before[op]` is a bit mask of the operations that
+/// precede `op`.
 fn any_causal_order(
     before: &mut [u32],
     undecided: &[(usize, usize)],

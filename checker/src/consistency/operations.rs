@@ -1,7 +1,18 @@
 //! Converts a history to reads and writes in sessions, the input of all checkers in `consistency`.
 //!
-//! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
-//! are left out. Each pair of a key and a value is a *slot*, and gets a number.
+//! The checkers test models that are weaker than linearizability. A *session* is the operations
+//! of one process. The outcome of an operation decides what becomes of it:
+//!
+//! | operation | in the table |
+//! |---|---|
+//! | a read, write or cas that succeeded | a `SessionOp` |
+//! | a cas that reports a mismatch | a `SessionOp` that reads any other value, `RwKind::ReadOther` |
+//! | a write or cas of unknown outcome | a `SessionOp` without a completion |
+//! | a write or cas that failed in another way | only an entry in `failed` |
+//! | a read without a known value | nothing |
+//!
+//! Keys, sessions and values become small numbers, so that the checkers can index arrays with them.
+//! A value is numbered together with its key: `x = 1` and `y = 1` are different *slots*.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Nil, Operation, Outcome, Value};
@@ -18,8 +29,9 @@ pub(super) type ValueId = u32;
 /// The reads and writes of a history that reveal something, indexed by session and by slot.
 #[derive(Default)]
 pub(super) struct OpTable<'a> {
+    /// All operations of the history, as recorded.
     pub(super) operations: &'a [Operation],
-    /// The reads and writes, in order of invocation.
+    /// The reads and writes among them that reveal something, in order of invocation.
     pub(super) list: Vec<SessionOp>,
     /// For each session, the indices in `list` of its operations, in order.
     pub(super) sessions: Vec<Vec<u32>>,
@@ -34,7 +46,7 @@ pub(super) struct OpTable<'a> {
 /// A read, write or cas, with its session and key as numbers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SessionOp {
-    /// The position among the operations of the whole history.
+    /// The index in `OpTable::operations`.
     pub(super) operation: u32,
     pub(super) session: u32,
     pub(super) key: u32,
@@ -47,7 +59,7 @@ pub(super) struct SessionOp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RwKind {
     Read(ValueId),
-    /// A failed cas, which found any value other than this one.
+    /// A cas that reported a mismatch, and so found any value other than this one.
     ReadOther(ValueId),
     Write(ValueId),
     Cas {
@@ -133,38 +145,41 @@ impl<'a> OpTable<'a> {
 
     /// Splits the table into one table for each key.
     pub(super) fn by_key(&self) -> Vec<OpTable<'a>> {
-        // Each part numbers its slots from 0.
-        let mut local = vec![0; self.key_of.len()];
+        // Each part has only the key 0, and numbers its slots from 0.
+        let mut slot_in_part = vec![0; self.key_of.len()];
         let empty = |_| OpTable::empty(self.operations);
         let mut parts: Vec<OpTable<'a>> = (0..self.keys()).map(empty).collect();
         for (slot, &key) in self.key_of.iter().enumerate() {
             let part = &mut parts[key as usize];
-            local[slot] = part.key_of.len() as ValueId;
+            slot_in_part[slot] = part.key_of.len() as ValueId;
             part.key_of.push(0);
         }
 
         for (&slot, part) in self.initial.iter().zip(&mut parts) {
-            part.initial.push(local[slot as usize]);
+            part.initial.push(slot_in_part[slot as usize]);
         }
         for (&slot, &operation) in &self.failed {
             let key = self.key_of[slot as usize];
             let failed = &mut parts[key as usize].failed;
-            failed.insert(local[slot as usize], operation);
+            failed.insert(slot_in_part[slot as usize], operation);
         }
 
-        // A part has only the sessions that use its key.
-        let mut renamed: FxHashMap<(u32, u32), u32> = FxHashMap::default();
+        // A part has only the sessions that use its key. This maps a key and a session to the
+        // number of that session in the key's part.
+        let mut session_in_part: FxHashMap<(u32, u32), u32> = FxHashMap::default();
         for op in &self.list {
             let part = &mut parts[op.key as usize];
-            let session = *renamed.entry((op.key, op.session)).or_insert_with(|| {
-                part.sessions.push(Vec::new());
-                part.sessions.len() as u32 - 1
-            });
+            let session = *session_in_part
+                .entry((op.key, op.session))
+                .or_insert_with(|| {
+                    part.sessions.push(Vec::new());
+                    part.sessions.len() as u32 - 1
+                });
             part.sessions[session as usize].push(part.list.len() as u32);
             part.list.push(SessionOp {
                 session,
                 key: 0,
-                kind: op.kind.renumber(&local),
+                kind: op.kind.renumber(&slot_in_part),
                 ..*op
             });
         }
@@ -182,6 +197,7 @@ struct OpsBuilder<'a> {
 }
 
 impl<'a> OpsBuilder<'a> {
+    /// Adds the operation with this index in the history, as the module's table says.
     fn add(&mut self, number: u32, operation: &'a Operation) -> Result<(), DecodeError> {
         let key = self.key(operation.key.as_ref());
         let session = self.session(operation.process);

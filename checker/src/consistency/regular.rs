@@ -32,15 +32,15 @@ use super::{Finding, Property, witness};
 use crate::sort::sort_by_u64;
 
 pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
-    for ops in &ops.by_key() {
-        let writes = WriteIndex::new(ops);
-        for (number, op) in (0..).zip(&ops.list) {
+    for of_key in &ops.by_key() {
+        let writes = WriteIndex::new(of_key);
+        for (number, op) in (0..).zip(&of_key.list) {
             // An operation with unknown outcome returned nothing, so there is nothing to check.
             if !op.is_certain() || writes.allows(number, op, property) {
                 continue;
             }
             let overwrite = writes.find_overwrite(op);
-            return Finding::Invalid(witness::overwritten(ops, property, number, overwrite));
+            return Finding::Invalid(witness::overwritten(of_key, property, number, overwrite));
         }
     }
     Finding::Valid
@@ -48,12 +48,16 @@ pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
 
 /// The completion time of a write with unknown outcome.
 const NEVER: u64 = u64::MAX;
-/// The time at which the initial value is written. This file adds 1 to the index of each event, so
-/// that all events come later.
+/// The time at which the initial value is written.
 const BEGINNING: u64 = 0;
 /// The operation number that represents the write of the initial value, which is not in the
 /// history.
 const INITIAL_OP: u32 = u32::MAX;
+
+/// Returns the time of the event with this index. Every event comes after `BEGINNING`.
+fn time_of(event: u64) -> u64 {
+    event + 1
+}
 
 #[derive(Clone, Copy)]
 struct TimedWrite {
@@ -72,7 +76,7 @@ type LatestTwo = [Option<(u64, ValueId)>; 2];
 struct WriteIndex {
     /// For each value, its writes in order of invocation. The summary is the latest completion.
     by_value: Vec<Vec<(TimedWrite, u64)>>,
-    /// All writes in order of invocation.
+    /// All writes in order of invocation, with their `LatestTwo` as the summary.
     begun: Vec<(TimedWrite, LatestTwo)>,
     /// The completed writes in order of completion. The summary is the write that began last.
     ended: Vec<(TimedWrite, TimedWrite)>,
@@ -90,8 +94,8 @@ impl WriteIndex {
             Some(TimedWrite {
                 op: number,
                 value: op.kind.writes()?,
-                invoked: op.invoked + 1,
-                completed: op.completed.map_or(NEVER, |at| at + 1),
+                invoked: time_of(op.invoked),
+                completed: op.completed.map_or(NEVER, time_of),
             })
         });
         let all: Vec<TimedWrite> = std::iter::once(first).chain(written).collect();
@@ -133,7 +137,8 @@ impl WriteIndex {
         pairs.collect()
     }
 
-    /// Returns the write that began last among those that ended before `op` began.
+    /// Returns the header's W: the write that began last among those that ended before `op` began.
+    /// `None` if that is the write of the initial value.
     fn last_before(&self, op: &SessionOp) -> Option<TimedWrite> {
         let count = self.ended_before(op);
         let (_, began_last) = self.ended[count.checked_sub(1)?];
@@ -143,24 +148,24 @@ impl WriteIndex {
     /// Counts the writes that ended before `op` began.
     fn ended_before(&self, op: &SessionOp) -> usize {
         self.ended
-            .partition_point(|(write, _)| write.completed < op.invoked + 1)
+            .partition_point(|(write, _)| write.completed < time_of(op.invoked))
     }
 
     /// Returns true if the property allows the value that an operation returned.
     fn allows(&self, number: u32, op: &SessionOp, property: Property) -> bool {
-        let Some(completed) = op.completed.map(|at| at + 1) else {
+        let Some(completed) = op.completed.map(time_of) else {
             return true;
         };
         let has_begun = |write: &TimedWrite| write.invoked < completed;
 
         // A safe register may return anything to a read that overlaps a write.
         if property == Property::Safe {
-            // Subtract the write of the initial value.
-            let begun = self.begun.partition_point(|(write, _)| has_begun(write)) - 1;
+            // Count the writes that began before `op` ended, without the initial one and `op`
+            // itself. Any of them that had not ended when `op` began overlaps it.
+            let with_initial = self.begun.partition_point(|(write, _)| has_begun(write));
             let own = usize::from(op.kind.writes().is_some());
-            // Some write other than `op` began before `op` ended, and had not ended when `op`
-            // began.
-            if begun - own > self.ended_before(op) {
+            let others_begun = with_initial - 1 - own;
+            if others_begun > self.ended_before(op) {
                 return true;
             }
         }
@@ -169,8 +174,8 @@ impl WriteIndex {
         let earliest_end = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
         match op.kind {
             RwKind::Write(_) => true,
-            // This cas must not count its own write, so scan the list instead of using its running
-            // maximum.
+            // This cas writes the value that it read, and must not count its own write. The list's
+            // summaries include that write, so scan the list instead.
             RwKind::Cas { from, to } if from == to => {
                 let mut list = self.by_value[from as usize].iter().map(|(write, _)| write);
                 list.any(|it| it.op != number && has_begun(it) && it.completed >= earliest_end)
@@ -179,15 +184,15 @@ impl WriteIndex {
                 // Some write of the value must have begun in time, and must not have been
                 // overwritten.
                 let list = &self.by_value[value as usize];
-                let begun = list.partition_point(|(write, _)| has_begun(write));
-                let last = list[..begun].last();
+                let begun_count = list.partition_point(|(write, _)| has_begun(write));
+                let last = list[..begun_count].last();
                 last.is_some_and(|&(_, latest_completion)| latest_completion >= earliest_end)
             }
             RwKind::ReadOther(value) => {
                 // A failed cas needs such a write of any other value. Of the two latest, at most
                 // one has the expected value.
-                let begun = self.begun.partition_point(|(write, _)| has_begun(write));
-                let (_, latest_two) = self.begun[begun - 1];
+                let begun_count = self.begun.partition_point(|(write, _)| has_begun(write));
+                let (_, latest_two) = self.begun[begun_count - 1];
                 let latest = latest_two.into_iter().flatten();
                 let mut others = latest.filter(|(_, other)| *other != value);
                 others.any(|(completed, _)| completed >= earliest_end)
@@ -195,9 +200,10 @@ impl WriteIndex {
         }
     }
 
-    /// Finds a write that `op` may have returned, and a write that overwrote it before `op` began.
+    /// Finds two writes for the counterexample: one whose value `op` returned, and one that
+    /// overwrote it before `op` began. The initial write is no operation, so neither can be that.
     fn find_overwrite(&self, op: &SessionOp) -> Overwrite {
-        let completed = op.completed.map_or(NEVER, |at| at + 1);
+        let completed = op.completed.map_or(NEVER, time_of);
         let source = op.kind.reads().and_then(|value| {
             let writes = self.by_value[value as usize]
                 .iter()

@@ -1,20 +1,27 @@
-//! Searches for an order in which each read returns one of the k newest values of its key.
-//! `sequential` and `staleness` both use this search, each with its own `Precedence`.
+//! Searches for a total order of a history's operations in which each read returns one of the k
+//! newest values of its key. A successful cas must find the newest value, whatever k is.
 //!
-//! The search *places* operations by appending them to a partial order. A *slot* is a pair of a key
-//! and a value. A state consists of the placed operations, and of the values that may still be
-//! read. No state is visited twice. Three rules reduce the search:
+//! Two checkers use this search, and each gives it a `Precedence` that the order must respect.
+//! `sequential` demands the order of each session, with k = 1. `staleness` demands the order of
+//! real time, and looks for the smallest k.
 //!
-//! - A read that is possible now is placed at once, because it changes nothing.
-//! - A branch is abandoned if it pushes a value out of the k newest while a later operation must
-//!   still read it, unless the value can be written again.
+//! The search is depth first. It builds a prefix of the order, and *places* an operation by
+//! appending it to that prefix. It has succeeded once all *needed* operations are placed. The
+//! others have an unknown outcome, and may be left out. Four rules keep the search short:
+//!
+//! - A read that is possible now is placed at once, because it changes nothing. So the search
+//!   branches only on writes, and a *move* places one write or cas.
+//! - A branch is abandoned if it pushes a value out of the k newest while an unplaced operation
+//!   must still read it, unless the value can be written again.
+//! - No state is visited twice. A state is the set of placed operations, with the values that may
+//!   still be read.
 //! - The write that completed first is tried first.
 //!
 //! For example, `write 1, write 2, read 1`, one after the other, is refuted for k = 1 as soon as
 //! the second write is placed. For k = 2, the search finds an order.
 //!
-//! A *move* places one write. A read of any value except a given one (`RwKind::ReadOther`) is a
-//! failed cas.
+//! Operations name their values by *slots*. A slot (`ValueId`) is the number of a pair of a key and
+//! a value, so equal values of different keys have different slots.
 
 use super::Property;
 use super::operations::{OpTable, RwKind, ValueId};
@@ -26,6 +33,7 @@ use crate::sort::sort_by_u64;
 /// The completion time of an operation with unknown outcome.
 const NEVER: u64 = u64::MAX;
 
+/// An operation as the search sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SearchOp {
     /// The index of the operation in `OpTable::list`.
@@ -53,11 +61,12 @@ impl SearchOp {
 }
 
 /// The rule that says which operations must come before which. An implementation also tracks the
-/// placed operations.
+/// placed operations. Each `op` is an index into the search's list of `SearchOp`s.
 pub(super) trait Precedence {
     /// Returns the unplaced operations that may come next.
     fn candidates(&self) -> Vec<u32>;
-    /// Returns true if everything that is known to come before a candidate is placed.
+    /// Returns false if a candidate must still wait. For `sequential`, the candidates are the next
+    /// operations of all sessions, and one may be known to follow an operation of another session.
     fn is_ready(&self, _op: u32) -> bool {
         true
     }
@@ -71,10 +80,12 @@ pub(super) trait Precedence {
 /// The outcome of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StaleStatus {
-    /// An order exists, and its stalest read has this staleness.
+    /// An order exists, and its stalest read has this staleness: 1 for the newest value.
     Found(usize),
+    /// No order exists.
     Refuted,
     /// The search made as many moves as it was allowed, or reached the limit of time or memory.
+    /// It cannot be resumed, so a caller with more moves begins a new search.
     Paused,
 }
 
@@ -85,39 +96,43 @@ pub(super) struct StaleSearch<'a> {
     ops: &'a [SearchOp],
     k: usize,
     precedence: Box<dyn Precedence + 'a>,
+    /// The prefix of the order, as indices into `ops`.
     placed: Vec<u32>,
-    /// The values of each key so far, oldest first.
+    /// For each key, the slots that it has held so far, oldest first.
     values: Vec<Vec<ValueId>>,
-    /// For each slot, its last position in `values`.
-    latest: Vec<Option<usize>>,
-    /// For each placed write, the entry of `latest` that it replaced, so that `undo` can restore
-    /// it.
-    replaced: Vec<Option<usize>>,
+    /// For each slot, its last position in its key's list in `values`.
+    last_position: Vec<Option<usize>>,
+    /// For each placed write, the entry of `last_position` that it replaced, so that `undo_to` can
+    /// restore it.
+    replaced_positions: Vec<Option<usize>>,
     /// For each slot, the number of unplaced operations that must read it.
     readers: Vec<u32>,
     /// For each slot, the number of unplaced operations that may write it.
     writers: Vec<u32>,
-    /// True if a cas failed, so that a value without reads may matter.
+    /// True if any cas failed. Such a cas reads any value except the one that it expected
+    /// (`RwKind::ReadOther`). So it may need a value that has no `readers`.
     has_failed_cas: bool,
-    /// The number of remaining operations that must be in the order.
-    needed: usize,
-    /// For each number of placed operations, the staleness of their stalest read.
+    /// The number of needed operations that are not placed yet.
+    needed_left: usize,
+    /// For each length of the prefix, the staleness of its stalest read.
     stalest: Vec<usize>,
-    seen: VisitedSet,
-    /// The length of the longest partial order so far.
+    visited: VisitedSet,
+    /// For the counterexample: the length of the longest prefix so far, and the `id`s of the needed
+    /// candidates that were left after it.
     furthest: usize,
-    /// The required operations that could not follow the longest partial order.
     stuck: Vec<u32>,
 }
 
-/// One level of the search: the number of placed operations, and the writes that remain to be
-/// tried.
+/// One level of the depth-first search.
 struct MoveFrame {
-    placed: usize,
-    next: Vec<u32>,
+    /// The number of operations that are placed at this level.
+    prefix_length: usize,
+    /// The writes that remain to be tried here, best last.
+    untried: Vec<u32>,
 }
 
-/// A placeholder in a state's key, for a slot that does not matter.
+/// A number that is no slot. In an encoded state, it ends the part of the `Precedence`, and stands
+/// for each old value that does not matter.
 const NONE: ValueId = ValueId::MAX;
 
 impl<'a> StaleSearch<'a> {
@@ -136,20 +151,20 @@ impl<'a> StaleSearch<'a> {
             precedence,
             placed: Vec::new(),
             values: history.initial.iter().map(|&slot| vec![slot]).collect(),
-            latest: vec![None; slots],
-            replaced: Vec::new(),
+            last_position: vec![None; slots],
+            replaced_positions: Vec::new(),
             readers: vec![0; slots],
             writers: vec![0; slots],
             has_failed_cas: ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_))),
-            needed: ops.iter().filter(|op| op.needed).count(),
+            needed_left: ops.iter().filter(|op| op.needed).count(),
             stalest: vec![1],
-            seen: VisitedSet::default(),
+            visited: VisitedSet::default(),
             furthest: 0,
             stuck: Vec::new(),
         };
 
         for &slot in &history.initial {
-            search.latest[slot as usize] = Some(0);
+            search.last_position[slot as usize] = Some(0);
         }
         for op in ops {
             if op.needed
@@ -164,24 +179,30 @@ impl<'a> StaleSearch<'a> {
         search
     }
 
-    /// Runs the search for at most `moves` moves. `base` is the size of the caller's data in bytes.
-    pub(super) fn run(&mut self, moves: u64, base: usize, budget: &Budget<'_>) -> StaleStatus {
+    /// Runs the search for at most `moves` moves. `caller_bytes` is the size of the caller's data,
+    /// which counts towards the memory limit too.
+    pub(super) fn run(
+        &mut self,
+        moves: u64,
+        caller_bytes: usize,
+        budget: &Budget<'_>,
+    ) -> StaleStatus {
         let mut frames = Vec::new();
         frames.extend(self.expand());
         let mut made = 0;
-        while self.needed > 0 {
+        while self.needed_left > 0 {
             let Some(frame) = frames.last_mut() else {
                 return StaleStatus::Refuted;
             };
-            let next = frame.next.pop();
+            let next = frame.untried.pop();
             // Backtrack to this frame's state before trying its next write.
-            self.undo(frame.placed);
+            self.undo_to(frame.prefix_length);
             let Some(op) = next else {
                 frames.pop();
                 continue;
             };
 
-            if made >= moves || !budget.allows_move(|| base + self.bytes(&frames)) {
+            if made >= moves || !budget.allows_move(|| caller_bytes + self.bytes(&frames)) {
                 return StaleStatus::Paused;
             }
             made += 1;
@@ -194,8 +215,8 @@ impl<'a> StaleSearch<'a> {
         StaleStatus::Found(self.stalest.last().copied().unwrap_or(1))
     }
 
-    /// Builds the counterexample after a refutation. `scope` describes the operations or the
-    /// orders.
+    /// Builds the counterexample after a refutation. In its text, `scope` follows the words "the 12
+    /// operations", to say which operations or orders were searched.
     pub(super) fn witness(&self, property: Property, scope: &str) -> Box<Witness> {
         let needed = self.ops.iter().filter(|op| op.needed).count();
         let of = format!("the {needed} operations{scope}");
@@ -204,21 +225,22 @@ impl<'a> StaleSearch<'a> {
 
     /// Returns the size of the search in bytes, without the operations.
     fn bytes(&self, frames: &[MoveFrame]) -> usize {
-        let next = frames.last().map_or(0, |frame| frame.next.capacity());
-        self.seen.bytes() + frames.len() * (size_of::<MoveFrame>() + next * size_of::<u32>())
+        // Take the last frame as typical of all.
+        let untried = frames.last().map_or(0, |frame| frame.untried.capacity());
+        self.visited.bytes() + frames.len() * (size_of::<MoveFrame>() + untried * size_of::<u32>())
     }
 
-    /// Places all possible reads, and returns the operations that may come next, best last; `None`
-    /// if this state was visited before.
+    /// Places all possible reads, and returns the frame of the state that results. Returns `None`
+    /// if that state was visited before.
     fn expand(&mut self) -> Option<MoveFrame> {
         let mut next = self.place_reads();
-        let state = self.state_key();
-        if !self.seen.insert(&state) {
+        let state = self.encode_state();
+        if !self.visited.insert(&state) {
             return None;
         }
 
         // Remember the furthest point for the counterexample.
-        if self.placed.len() >= self.furthest && self.needed > 0 {
+        if self.placed.len() >= self.furthest && self.needed_left > 0 {
             self.furthest = self.placed.len();
             let needed = next.iter().map(|&op| self.op(op)).filter(|op| op.needed);
             self.stuck = needed.map(|op| op.id).collect();
@@ -229,8 +251,10 @@ impl<'a> StaleSearch<'a> {
         // earliest invocation. `!` flips all bits of a sort key, which reverses the order.
         sort_by_u64(&mut next, |&op| (!op).into());
         sort_by_u64(&mut next, |&op| !self.op(op).completed);
-        let placed = self.placed.len();
-        Some(MoveFrame { placed, next })
+        Some(MoveFrame {
+            prefix_length: self.placed.len(),
+            untried: next,
+        })
     }
 
     fn op(&self, op: u32) -> SearchOp {
@@ -241,13 +265,13 @@ impl<'a> StaleSearch<'a> {
     fn place_reads(&mut self) -> Vec<u32> {
         // Placing a read can make further reads possible, so repeat until none is placed.
         loop {
-            let (candidates, placed) = (self.precedence.candidates(), self.placed.len());
+            let (candidates, length_before) = (self.precedence.candidates(), self.placed.len());
             for &op in &candidates {
                 if self.staleness(self.op(op)).is_some() && self.precedence.is_ready(op) {
                     self.place(op);
                 }
             }
-            if self.placed.len() == placed {
+            if self.placed.len() == length_before {
                 return candidates;
             }
         }
@@ -257,15 +281,16 @@ impl<'a> StaleSearch<'a> {
     /// Returns `None` for a write, or for a read that is not possible now.
     fn staleness(&self, op: SearchOp) -> Option<usize> {
         let values = &self.values[op.key];
-        let age = match op.kind {
-            RwKind::Read(slot) => values.len() - self.latest[slot as usize]?,
+        let staleness = match op.kind {
+            RwKind::Read(slot) => values.len() - self.last_position[slot as usize]?,
+            // A failed cas reads the newest value that differs from the one that it expected.
             RwKind::ReadOther(slot) => {
                 let mut newest = values.iter().rev().take(self.k);
                 1 + newest.position(|&it| it != slot)?
             }
             RwKind::Write(_) | RwKind::Cas { .. } => return None,
         };
-        (age <= self.k).then_some(age)
+        (staleness <= self.k).then_some(staleness)
     }
 
     /// Returns true if `op` is a write or cas that is possible now, and worth trying.
@@ -280,40 +305,43 @@ impl<'a> StaleSearch<'a> {
     /// Returns true if a value of `key` is now too old for an operation that must still see it.
     fn has_lost_a_value(&self, key: usize) -> bool {
         // Only the value that has just left the k newest can be lost.
-        let Some(place) = self.values[key].len().checked_sub(self.k.saturating_add(1)) else {
+        let Some(position) = self.values[key].len().checked_sub(self.k.saturating_add(1)) else {
             return false;
         };
-        let slot = self.values[key][place] as usize;
-        self.latest[slot] == Some(place) && self.readers[slot] > 0 && self.writers[slot] == 0
+        let slot = self.values[key][position] as usize;
+        let was_written_again = self.last_position[slot] != Some(position);
+        !was_written_again && self.readers[slot] > 0 && self.writers[slot] == 0
     }
 
     /// Encodes the current state: the placed operations, and the values that may still be read.
-    fn state_key(&self) -> Vec<u32> {
+    fn encode_state(&self) -> Vec<u32> {
         let mut state = Vec::new();
         self.precedence.write_state(&mut state);
         state.push(NONE);
         // Without a limit on the staleness, a read may return any value written so far, and the
         // placed operations say which those are. Only a cas needs more: the newest value.
-        let ages = if self.k == usize::MAX { 1 } else { self.k };
+        let values_per_key = if self.k == usize::MAX { 1 } else { self.k };
         for values in &self.values {
-            let newest = values.iter().rev().take(ages).enumerate();
-            // Mask the old values that no read needs, so that equivalent states get equal keys.
+            let newest = values.iter().rev().take(values_per_key).enumerate();
+            // Mask the old values that no read needs, so that equivalent states are encoded alike.
+            // The newest value always matters, because a cas may expect it.
             state.extend(newest.map(|(age, &slot)| {
-                let is_seen = self.has_failed_cas || age == 0 || self.readers[slot as usize] > 0;
-                if is_seen { slot } else { NONE }
+                let matters = self.has_failed_cas || age == 0 || self.readers[slot as usize] > 0;
+                if matters { slot } else { NONE }
             }));
-            // Trailing placeholders say nothing. The keys stay distinguishable without them,
-            // because each slot belongs to one key.
+            // Drop the trailing placeholders. The boundary to the next key stays clear without
+            // them, because each slot belongs to one key.
             while state.pop_if(|slot| *slot == NONE).is_some() {}
         }
         state
     }
 
+    /// Appends an operation to the prefix, and updates all tables. `undo_to` reverses each update.
     fn place(&mut self, number: u32) {
         let op = self.op(number);
         self.precedence.place(number);
         self.placed.push(number);
-        self.needed -= usize::from(op.needed);
+        self.needed_left -= usize::from(op.needed);
         let stalest = self.stalest.last().copied().unwrap_or(1);
         self.stalest
             .push(stalest.max(self.staleness(op).unwrap_or(1)));
@@ -324,21 +352,21 @@ impl<'a> StaleSearch<'a> {
         }
         if let Some(slot) = op.kind.writes() {
             self.writers[slot as usize] -= 1;
-            let place = self.values[op.key].len();
+            let position = self.values[op.key].len();
             self.values[op.key].push(slot);
-            self.replaced
-                .push(self.latest[slot as usize].replace(place));
+            self.replaced_positions
+                .push(self.last_position[slot as usize].replace(position));
         }
     }
 
-    /// Removes operations from the order until only `placed` remain.
-    fn undo(&mut self, placed: usize) {
-        while self.placed.len() > placed
+    /// Removes operations from the end of the prefix until it has this length.
+    fn undo_to(&mut self, prefix_length: usize) {
+        while self.placed.len() > prefix_length
             && let Some(number) = self.placed.pop()
         {
             let op = self.op(number);
             self.precedence.undo(number);
-            self.needed += usize::from(op.needed);
+            self.needed_left += usize::from(op.needed);
             self.stalest.pop();
             if op.needed
                 && let Some(slot) = op.kind.reads()
@@ -348,7 +376,7 @@ impl<'a> StaleSearch<'a> {
             if let Some(slot) = op.kind.writes() {
                 self.writers[slot as usize] += 1;
                 self.values[op.key].pop();
-                self.latest[slot as usize] = self.replaced.pop().flatten();
+                self.last_position[slot as usize] = self.replaced_positions.pop().flatten();
             }
         }
     }

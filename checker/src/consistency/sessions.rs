@@ -1,5 +1,5 @@
 //! The session guarantees (Terry et al., "Session Guarantees for Weakly Consistent Replicated
-//! Data", 1994).
+//! Data", 1994). A *session* is the operations of one client, in order.
 //!
 //! The paper defines them by the writes that a server has when it responds, and by the order in
 //! which servers apply them. A history contains only values, so this file follows Viotti and
@@ -11,8 +11,8 @@
 //! - monotonic-reads: a read sees everything that earlier reads of its session saw;
 //! - monotonic-writes: the order contains the writes of a session in their order, and a read that
 //!   sees one of them sees the earlier ones;
-//! - writes-follow-reads: everything that a read saw comes, in the order, before later writes of
-//!   its session, and a read that sees such a write sees that, too.
+//! - writes-follow-reads: if a session reads and later writes, the order has that write after all
+//!   writes that the read saw, and any read that sees that write sees those, too.
 //!
 //! In all four, the order contains the writes of a session to the same key in their order.
 //! Otherwise, a client that wrote 1 and then 2 could read 1 and still satisfy read-your-writes, and
@@ -29,16 +29,24 @@
 //! Monotonic-writes demands that the read of y also sees `x=1`. That read reveals nothing about x,
 //! so it cannot disprove this. The violation shows only if the read of x must see at least as much.
 //!
-//! All four together are `causal-convergence`. If values are distinct, each guarantee can be
-//! decided exactly. Take for each read the minimal set that it must see. A write in this set to the
-//! read's key comes before the write that the read returned. There is an order exactly if this
-//! relation has no cycle together with the guarantee's own rules.
+//! All four together are `causal-convergence`.
 //!
-//! So each check builds a graph of "comes before", and looks for a cycle. A *node* is a read or a
-//! write, as a vertex of this graph. A cas has two nodes: its read and its write. The *source* of a
-//! read is the write that it returned, or `None` for the initial value. A read of the initial value
-//! that must see a write to its key is a violation even without a cycle. For example, this history
-//! violates read-your-writes, and keeps the other three guarantees:
+//! # The checks
+//!
+//! If values are distinct, each read has a known *source*: the write that it returned, or `None`
+//! for the initial value. Each guarantee can then be decided exactly, with a graph of "comes
+//! before". Its *nodes* are the reads and writes, and a cas has one of each. `ReadsFrom` has the
+//! nodes with their sources, and numbers those of each session consecutively.
+//!
+//! 1. Add the guarantee's own edges: within sessions, and from sources to their reads.
+//! 2. Find the minimal set of writes that each read must see. The source is the last of those to
+//!    the read's key, so add an edge to it from the others, with the label `Reason::Seen(read)`.
+//! 3. Add the order of each session's writes to each key.
+//! 4. The total order of the writes exists exactly if the graph has no cycle.
+//!
+//! In step 2, a read of the initial value that must see a write to its key is a violation even
+//! without a cycle. For example, this history violates read-your-writes, and keeps the other three
+//! guarantees:
 //!
 //! ```text
 //! session 1: write x=1, read x=nil
@@ -51,19 +59,23 @@ use super::graph::{OpGraph, Reason};
 use super::reads_from::{KeyPositions, NodeKind, OpNode, ReadsFrom};
 use crate::linearizability::budget::Budget;
 
-/// A violation, with the graph that proves it.
+/// A violation, with the graph that proves it. The checks of the other consistency models share
+/// this type, and the functions below that are `pub(super)`.
 pub(super) enum Pattern {
     /// A cycle, as a list of the graph's edges.
     Cycle(OpGraph, Vec<u32>),
     /// A write, and a later read that returned the initial value of its key, in that order.
     Initial(OpGraph, u32, u32),
-    /// A write, a later one, and a read after both that returned the first.
+    /// A write, a later one, and a read after both that returned the first. Only `causal` reports
+    /// this.
     Overwritten(OpGraph, [u32; 3]),
 }
 
 /// The reason why a check ends before it has proved its property.
 pub(super) enum EarlyExit {
+    /// The check ran out of time or memory.
     Limit,
+    /// The history violates the property.
     Broken(Pattern),
 }
 
@@ -71,9 +83,11 @@ pub(super) type PatternResult = Result<(), EarlyExit>;
 
 /// Says which writes a read must see, given the nodes that come before it in the graph.
 ///
-/// `check_arbitration` describes these nodes by a count for each session. That works only for a
-/// kind of node that the graph chains in the order of its session. The graph of monotonic-writes
-/// chains the writes. The graph of writes-follow-reads does not, but it chains the reads.
+/// `check_arbitration` represents those nodes by a vector clock, which says "the first three of
+/// session 1, and the first five of session 2". That is only true if a node in the set implies the
+/// earlier ones of its session. The graph of monotonic-writes chains each session's writes, so its
+/// clocks count writes. The graph of writes-follow-reads chains only the reads, so its clocks count
+/// reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SeenVia {
     /// The writes among those nodes.
@@ -83,41 +97,45 @@ pub(super) enum SeenVia {
 }
 
 impl SeenVia {
+    /// Returns whether the vector clocks count this node.
     pub(super) fn includes(self, node: &OpNode) -> bool {
-        (node.kind == NodeKind::Write) == (self == SeenVia::Writes)
+        match self {
+            SeenVia::Writes => node.kind == NodeKind::Write,
+            SeenVia::Reads => node.kind != NodeKind::Write,
+        }
     }
 }
 
 /// Checks that successive reads of a key in a session agree with one order of the writes.
 pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
     let mut graph = read_from(sources);
-    let mut seen = Vec::new();
-    for nodes in &sources.sessions {
-        // `last` has the session's latest read of each key.
-        let mut last: FxHashMap<u32, u32> = FxHashMap::default();
-        for number in nodes.clone() {
-            let OpNode { key, kind, .. } = sources.node(number);
+    // The edges of step 2: a write that was seen, a later read's source, and that read.
+    let mut seen_edges = Vec::new();
+    for session in &sources.sessions {
+        let mut last_read_of_key: FxHashMap<u32, u32> = FxHashMap::default();
+        for read in session.clone() {
+            let OpNode { key, kind, .. } = sources.node(read);
             let NodeKind::Read(source) = kind else {
                 continue;
             };
-            let Some(before) = last.insert(key, number) else {
+            let Some(previous_read) = last_read_of_key.insert(key, read) else {
                 continue;
             };
-            graph.add(before, number, Reason::Session);
+            graph.add(previous_read, read, Reason::Session);
 
-            let NodeKind::Read(Some(write)) = sources.node(before).kind else {
+            let NodeKind::Read(Some(write)) = sources.node(previous_read).kind else {
                 continue;
             };
             // The session has already seen `write`, so this read must return it or a later write.
             match source {
-                None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, number))),
-                Some(source) if source != write => seen.push((write, source, number)),
+                None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read))),
+                Some(source) if source != write => seen_edges.push((write, source, read)),
                 Some(_) => {}
             }
         }
     }
 
-    for (write, source, read) in seen {
+    for (write, source, read) in seen_edges {
         graph.add(write, source, Reason::Seen(read));
     }
     add_own_writes(sources, &mut graph);
@@ -129,10 +147,10 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
     // This guarantee concerns only a session's own writes. Reading a write obliges the session to
     // nothing, so the graph starts without edges from writes to their reads.
     let mut graph = OpGraph::new(sources.nodes.len());
-    // A read's source must follow all other writes of the read's session to the same key.
-    for nodes in &sources.sessions {
+    // A read's source must follow all other writes that its session has made to the key so far.
+    for session in &sources.sessions {
         let mut by_key: FxHashMap<u32, Vec<OwnWrite>> = FxHashMap::default();
-        for number in nodes.clone() {
+        for number in session.clone() {
             let OpNode { key, kind, .. } = sources.node(number);
             let own = by_key.entry(key).or_default();
             let NodeKind::Read(source) = kind else {
@@ -176,7 +194,9 @@ impl OwnWrite {
     }
 }
 
-/// Returns the vertices that represent all of a session's writes except `source`.
+/// Returns the vertices that represent all of a session's writes to a key except `source`. One
+/// auxiliary vertex stands for the writes before `source`. The later writes are listed one by one,
+/// because their auxiliary vertices include `source`.
 fn all_except(own: &[OwnWrite], source: u32) -> impl Iterator<Item = u32> {
     let (earlier, later) = match own.iter().rposition(|write| write.node == source) {
         Some(place) => (&own[..place], &own[place + 1..]),
@@ -201,14 +221,14 @@ pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> Patt
 pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
     // Order each operation after the latest read of its session.
-    for nodes in &sources.sessions {
-        let mut read = None;
-        for number in nodes.clone() {
-            if let Some(read) = read {
+    for session in &sources.sessions {
+        let mut last_read = None;
+        for number in session.clone() {
+            if let Some(read) = last_read {
                 graph.add(read, number, Reason::Session);
             }
             if sources.node(number).kind != NodeKind::Write {
-                read = Some(number);
+                last_read = Some(number);
             }
         }
     }
@@ -226,8 +246,9 @@ pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
     graph
 }
 
-/// Checks that a single order of writes explains all reads. A read sees everything before it in
-/// `graph`. The order contains the writes of a session to the same key in their order.
+/// Takes steps 2 to 4: checks that a single order of writes, which Viotti and Vukolić call the
+/// *arbitration*, explains all reads. The nodes before a read in `graph` determine the writes that
+/// it must see, as `seen_via` says.
 pub(super) fn check_arbitration(
     sources: &ReadsFrom,
     mut graph: OpGraph,
@@ -266,30 +287,31 @@ fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
 
 /// Chains the nodes of each session that are in the same `group`. Skips the nodes without a group.
 fn add_session_order(sources: &ReadsFrom, graph: &mut OpGraph, group: fn(OpNode) -> Option<u32>) {
-    for nodes in &sources.sessions {
-        let mut last: FxHashMap<u32, u32> = FxHashMap::default();
-        for number in nodes.clone() {
-            let group = group(sources.node(number));
-            if let Some(before) = group.and_then(|it| last.insert(it, number)) {
-                graph.add(before, number, Reason::Session);
+    for session in &sources.sessions {
+        let mut last_of_group: FxHashMap<u32, u32> = FxHashMap::default();
+        for number in session.clone() {
+            let own_group = group(sources.node(number));
+            if let Some(previous) = own_group.and_then(|it| last_of_group.insert(it, number)) {
+                graph.add(previous, number, Reason::Session);
             }
         }
     }
 }
 
-/// Returns, for each session, the last write to the key of `read` that `read` must see. A *place*
-/// is the position of a node in its session.
+/// Returns, for each session, the last write to the key of `read` that `read` must see. The
+/// session's earlier ones need no edge, because the graph gets edges that put them before the last.
+/// A *place* is the position of a node in its session.
 pub(super) fn last_seen(
     sources: &ReadsFrom,
     clocks: &Clocks,
     places: &KeyPositions,
     read: u32,
 ) -> impl Iterator<Item = u32> {
-    let before = clocks.before(read);
+    let clock = clocks.before(read);
     let of_key = places.of_key(sources.node(read).key);
-    of_key.filter_map(move |(session, places)| {
-        let count = places.partition_point(|&place| place < before[session as usize]);
-        let place = places[count.checked_sub(1)?];
+    of_key.filter_map(move |(session, places_of_key)| {
+        let preceding = places_of_key.partition_point(|&place| place < clock[session as usize]);
+        let place = places_of_key[preceding.checked_sub(1)?];
         let number = sources.sessions[session as usize].start + place;
         // If `places` indexes reads, the visible write is the one that the indexed read returned.
         match sources.node(number).kind {

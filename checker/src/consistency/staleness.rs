@@ -103,13 +103,13 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
     }
 
     // The stalest key decides.
-    for part in &history.by_key() {
+    for of_key in &history.by_key() {
         if !has_time(budget) {
             // The unchecked keys could be staler, so no upper bound is known.
             all.staleness.at_most = None;
             break;
         }
-        let StaleBounds { staleness, proof } = KeyStaleness::new(part).measure(budget);
+        let StaleBounds { staleness, proof } = KeyStaleness::new(of_key).measure(budget);
         let most = all.staleness.at_most.zip(staleness.at_most);
         all.staleness.at_most = most.map(|(one, other)| one.max(other));
         // A lower bound of `None` means that no k is large enough, which is the stalest case.
@@ -193,7 +193,7 @@ impl<'a> KeyStaleness<'a> {
             if most.is_none() {
                 let mut search = self.search(usize::MAX);
                 match search.run(moves, bytes_outside_search, budget) {
-                    StaleStatus::Found(stale) => most = Some(stale.max(least)),
+                    StaleStatus::Found(k_of_order) => most = Some(k_of_order.max(least)),
                     StaleStatus::Refuted => {
                         return StaleBounds::unbounded(no_order_witness(&search, None));
                     }
@@ -235,8 +235,8 @@ impl<'a> KeyStaleness<'a> {
     /// lie completely between a read and its write.
     fn lower_bound(&self, budget: &Budget<'_>) -> (usize, Option<Box<Witness>>) {
         let is_write = |op: &&SearchOp| op.needed && op.kind.writes().is_some();
-        let mut ended: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
-        sort_by_u64(&mut ended, |op| op.completed);
+        let mut writes: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
+        sort_by_u64(&mut writes, |op| op.completed);
 
         let mut least = 1;
         let mut proof = None;
@@ -247,11 +247,12 @@ impl<'a> KeyStaleness<'a> {
             let read = &self.ops[read];
             let source = source.map(|source| &self.ops[source]);
             // Count the writes that began after the source ended, and ended before the read began.
-            let after = source.map_or(0, |source| source.completed + 1);
-            let before = ended.partition_point(|op| op.completed < read.invoked);
-            let lately = ended[..before].iter().rev();
-            let lately = lately.take_while(|op| op.completed >= after);
-            let between = lately.filter(|op| op.invoked >= after);
+            // The initial value precedes all events.
+            let after_source = source.map_or(0, |source| source.completed + 1);
+            let ended_before_read = writes.partition_point(|op| op.completed < read.invoked);
+            let latest_first = writes[..ended_before_read].iter().rev();
+            let ended_between = latest_first.take_while(|op| op.completed >= after_source);
+            let between = ended_between.filter(|op| op.invoked >= after_source);
 
             let count = between.clone().count();
             if count >= least {
@@ -266,6 +267,7 @@ impl<'a> KeyStaleness<'a> {
 }
 
 /// Marks each write that a read returned as needed, and makes it end no later than that read.
+/// That loses no order, because a write must come before every read that returns it.
 ///
 /// A cas is both a write and a read. So if a cas is shortened, its own source may have to be
 /// shortened too, and the loop repeats until nothing changes.
@@ -296,6 +298,7 @@ fn find_early_read(ops: &[SearchOp], sources: &[ReadWithSource]) -> Option<u32> 
 }
 
 /// Leaves out the writes of unknown outcome that no read can have seen, and renumbers `sources`.
+/// Such a write need not have taken effect, and could only make reads staler.
 fn without_unseen_writes(
     history: &OpTable<'_>,
     ops: &[SearchOp],
@@ -313,8 +316,8 @@ fn without_unseen_writes(
 
     let mut new_index = vec![0; ops.len()];
     let mut kept = Vec::with_capacity(ops.len());
-    for (place, op) in ops.iter().enumerate() {
-        new_index[place] = kept.len();
+    for (old_index, op) in ops.iter().enumerate() {
+        new_index[old_index] = kept.len();
         if op.needed || op.kind.writes().is_none_or(is_seen) {
             kept.push(*op);
         }
@@ -342,76 +345,78 @@ fn no_order_witness(search: &StaleSearch<'_>, k: Option<usize>) -> Box<Witness> 
 /// began.
 struct RealTime<'a> {
     ops: &'a [SearchOp],
-    /// A circular linked list of the unplaced operations: `next` and `before` are the links in both
-    /// directions. The extra entry at index `ops.len()` is the list's head.
+    /// A circular linked list of the unplaced operations, in the order of `ops`. `next` and
+    /// `previous` are the links in both directions. The extra entry at index `ops.len()` is the
+    /// list's head.
     next: Vec<u32>,
-    before: Vec<u32>,
-    /// For each number of placed operations, one more than the highest index among them.
-    reached: Vec<u32>,
+    previous: Vec<u32>,
+    /// A stack with an entry for each `place` that was not undone, after a first 0. Each is the end
+    /// of the range of `ops` that has all operations placed by then.
+    placed_ends: Vec<u32>,
 }
 
 impl<'a> RealTime<'a> {
     fn new(ops: &'a [SearchOp]) -> Self {
-        let end = ops.len() as u32;
+        let head = ops.len() as u32;
         RealTime {
             ops,
-            next: (1..=end).chain([0]).collect(),
-            before: [end].into_iter().chain(0..end).collect(),
-            reached: vec![0],
+            next: (1..=head).chain([0]).collect(),
+            previous: [head].into_iter().chain(0..head).collect(),
+            placed_ends: vec![0],
         }
     }
 
     fn unplaced(&self) -> impl Iterator<Item = u32> {
-        let end = self.ops.len() as u32;
-        let first = Some(self.next[end as usize]);
+        let head = self.ops.len() as u32;
+        let first = Some(self.next[head as usize]);
         let all = std::iter::successors(first, |&op| Some(self.next[op as usize]));
-        all.take_while(move |&op| op != end)
+        all.take_while(move |&op| op != head)
     }
 }
 
 impl Precedence for RealTime<'_> {
     /// Returns the unplaced operations that began before any unplaced one ended.
     fn candidates(&self) -> Vec<u32> {
-        let mut end = u64::MAX;
+        let mut first_completion = u64::MAX;
         let mut open = Vec::new();
         for number in self.unplaced() {
             let op = self.ops[number as usize];
-            if op.invoked > end {
+            if op.invoked > first_completion {
                 break;
             }
             open.push(number);
             // An optional operation may be skipped, so its end holds no other operation back.
             if op.needed {
-                end = end.min(op.completed);
+                first_completion = first_completion.min(op.completed);
             }
         }
-        open.retain(|&number| self.ops[number as usize].invoked <= end);
+        open.retain(|&number| self.ops[number as usize].invoked <= first_completion);
         open
     }
 
     fn place(&mut self, op: u32) {
-        let (before, next) = (self.before[op as usize], self.next[op as usize]);
-        self.next[before as usize] = next;
-        self.before[next as usize] = before;
-        let reached = self.reached.last().copied().unwrap_or(0);
-        self.reached.push(reached.max(op + 1));
+        let (previous, next) = (self.previous[op as usize], self.next[op as usize]);
+        self.next[previous as usize] = next;
+        self.previous[next as usize] = previous;
+        let placed_end = self.placed_ends.last().copied().unwrap_or(0);
+        self.placed_ends.push(placed_end.max(op + 1));
     }
 
     fn undo(&mut self, op: u32) {
         // `place` left the operation's own links intact, so they still point to its neighbours.
-        let (before, next) = (self.before[op as usize], self.next[op as usize]);
-        self.next[before as usize] = op;
-        self.before[next as usize] = op;
-        self.reached.pop();
+        let (previous, next) = (self.previous[op as usize], self.next[op as usize]);
+        self.next[previous as usize] = op;
+        self.previous[next as usize] = op;
+        self.placed_ends.pop();
     }
 
     /// Appends numbers that identify the set of placed operations, so that the search can recognise
     /// a set that it has tried before. They are the end of the range that contains all placed
     /// operations, and then the unplaced operations in that range.
     fn write_state(&self, row: &mut Vec<u32>) {
-        let last = self.reached.last().copied().unwrap_or(0);
-        row.push(last);
-        row.extend(self.unplaced().take_while(|&op| op < last));
+        let placed_end = self.placed_ends.last().copied().unwrap_or(0);
+        row.push(placed_end);
+        row.extend(self.unplaced().take_while(|&op| op < placed_end));
     }
 }
 

@@ -1,5 +1,20 @@
 //! Counterexamples to the consistency models of registers, as data and in words.
 //!
+//! A counterexample names its operations O1, O2 and so on, and says in one sentence how they
+//! contradict each other. The checkers call one builder for each kind of violation:
+//!
+//! | builder | violation |
+//! |---|---|
+//! | `thin_air`, `thin_air_or_early` | a read returned a value that was never written, or only later |
+//! | `overwritten` | a read returned a value that had been overwritten |
+//! | `stale_read` | a read missed more writes than k-atomicity allows |
+//! | `no_order` | a search has tried all orders |
+//! | `bad_pattern` | the graph of ordering constraints has a contradiction, such as a cycle |
+//!
+//! Only `bad_pattern` adds a `Proof`. That lists the edges of the contradiction, as in "O1 before
+//! O2: the order of their session". An edge that was *inferred* from others is justified by those
+//! in turn.
+//!
 //! An `op` is an index into `OpTable::list`, which has only the operations that matter to the
 //! check. An `operation` is an index into all operations of the history. A *slot* is a pair of a
 //! key and a value, identified by a number. A *node* here is a read or a write, as a vertex of the
@@ -118,16 +133,16 @@ impl InvolvedOp {
     }
 
     pub(crate) fn new(operation: &Operation) -> Self {
-        let (ending, seen) = match &operation.outcome {
+        let (ending, response) = match &operation.outcome {
             Outcome::Ok(value) => ("ok", Some(value)),
             Outcome::Fail => ("fail", None),
             Outcome::Info => ("info", None),
         };
-        // Show the result of a read, and the argument of any other operation.
-        let is_read =
+        // Show the argument, or the response if the operation is a read or has no argument.
+        let shows_response =
             matches!(operation.f.as_str(), "read" | "get") || operation.argument == Value::Null;
-        let value = match seen {
-            Some(seen) if is_read => seen,
+        let value = match response {
+            Some(response) if shows_response => response,
             _ => &operation.argument,
         };
         InvolvedOp {
@@ -161,12 +176,12 @@ impl<'a> OpLabels<'a> {
 
     /// Returns the name of an operation, which must be in `involved`.
     fn name(&self, operation: u32) -> String {
-        let place = self.involved.partition_point(|&other| other < operation);
-        format!("O{}", place + 1)
+        let earlier = self.involved.partition_point(|&other| other < operation);
+        format!("O{}", earlier + 1)
     }
 
     fn witness(&self, property: Property, why: String) -> Box<Witness> {
-        let involved = |&place: &u32| InvolvedOp::new(&self.operations[place as usize]);
+        let involved = |&operation: &u32| InvolvedOp::new(&self.operations[operation as usize]);
         Box::new(Witness {
             property: property.name(),
             pattern: None,
@@ -193,10 +208,10 @@ pub(super) fn thin_air(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Wi
     let involved = std::iter::once(read.operation).chain(failed);
     let labels = OpLabels::new(ops.operations, involved.collect());
 
-    let seen = labels.name(read.operation);
+    let reader = labels.name(read.operation);
     let why = match failed.map(|failed| labels.name(failed)) {
-        Some(by) => format!("{seen} read a value that only {by} wrote, and that write failed"),
-        None => format!("{seen} read a value that was never written to its key"),
+        Some(by) => format!("{reader} read a value that only {by} wrote, and that write failed"),
+        None => format!("{reader} read a value that was never written to its key"),
     };
     let mut witness = labels.witness(property, why);
     if is_causal(property) {
@@ -227,25 +242,25 @@ pub(super) fn overwritten(
     let involved = std::iter::once(read.operation).chain(source).chain(later);
     let labels = OpLabels::new(ops.operations, involved.collect());
 
-    let seen = labels.name(read.operation);
+    let reader = labels.name(read.operation);
     let [source, later] = [source, later].map(|write| write.map(|write| labels.name(write)));
     let is_failed_cas = matches!(read.kind, RwKind::ReadOther(_));
     // The caller checks each key separately, so the table has only one initial value.
     let is_initial = read.kind.reads() == Some(ops.initial[0]);
     let why = match (source, later) {
         (_, None) if is_failed_cas => {
-            format!("{seen} failed, though the key must have held its old value")
+            format!("{reader} failed, though the key must have held its old value")
         }
         (_, Some(later)) if is_failed_cas => format!(
-            "{seen} failed, though the key must have held its old value after {later}, the last \
+            "{reader} failed, though the key must have held its old value after {later}, the last \
              write that ended before"
         ),
         (None, Some(later)) if is_initial => {
-            format!("{seen} read the initial value, but {later} had overwritten it before")
+            format!("{reader} read the initial value, but {later} had overwritten it before")
         }
         (Some(source), Some(later)) => format!(
-            "{seen} read the value of {source}, but {later} had overwritten it before: it began \
-             after {source} and ended before {seen}"
+            "{reader} read the value of {source}, but {later} had overwritten it before: it began \
+             after {source} and ended before {reader}"
         ),
         _ => return thin_air_or_early(ops, property, op),
     };
@@ -261,13 +276,13 @@ pub(super) fn thin_air_or_early(ops: &OpTable<'_>, property: Property, op: u32) 
         return thin_air(ops, property, op);
     };
     let labels = OpLabels::new(ops.operations, vec![read.operation, write.operation]);
-    let [seen, write] = [read.operation, write.operation].map(|it| labels.name(it));
-    let why = format!("{seen} read the value of {write}, which began only later");
+    let [reader, write] = [read.operation, write.operation].map(|it| labels.name(it));
+    let why = format!("{reader} read the value of {write}, which began only later");
     labels.witness(property, why)
 }
 
-/// Builds the counterexample for an exhausted search. `of` describes the operations. The longest
-/// partial order has `placed` operations, and none of `next` can follow it.
+/// Builds the counterexample for an exhausted search. `of` says which operations were searched. The
+/// longest partial order has `placed` operations, and none of `next` can follow it.
 pub(super) fn no_order(
     ops: &OpTable<'_>,
     property: Property,
@@ -286,7 +301,8 @@ pub(super) fn no_order(
     labels.witness(property, why)
 }
 
-/// Builds the counterexample for a read that missed too many writes.
+/// Builds the counterexample for a read that missed too many writes. `source` is the write that it
+/// returned, or `None` for the initial value, and `between` are the writes that it missed.
 pub(super) fn stale_read(
     ops: &OpTable<'_>,
     op: u32,
@@ -297,7 +313,7 @@ pub(super) fn stale_read(
     let writes = between.iter().take(INVOLVED_MAX).copied();
     let involved = writes.chain([op]).chain(source).map(operation);
     let labels = OpLabels::new(ops.operations, involved.collect());
-    let seen = labels.name(operation(op));
+    let reader = labels.name(operation(op));
     let saw = match source {
         Some(source) => format!("the value of {}", labels.name(operation(source))),
         None => "the initial value".to_owned(),
@@ -306,7 +322,7 @@ pub(super) fn stale_read(
         1 => "a newer write".to_owned(),
         many => format!("{many} newer writes"),
     };
-    let why = format!("{seen} read {saw}, though {writes} had ended before it began");
+    let why = format!("{reader} read {saw}, though {writes} had ended before it began");
     labels.witness(Property::KAtomicity, why)
 }
 
@@ -322,21 +338,21 @@ pub(super) fn bad_pattern(
     ops: &OpTable<'_>,
     sources: &ReadsFrom,
     property: Property,
-    broken: &Pattern,
+    violation: &Pattern,
 ) -> Box<Witness> {
-    let proof = Proof::new(broken, sources.nodes.len() as u32);
+    let proof = Proof::new(violation, sources.nodes.len() as u32);
     let operation = |node: u32| ops.list[sources.node(node).op as usize].operation;
     let nodes = proof
         .steps
         .iter()
         .flat_map(nodes_of)
-        .chain(chain_of(broken));
+        .chain(chain_of(violation));
     let labels = OpLabels::new(ops.operations, nodes.map(operation).collect());
     let name = |node: u32| labels.name(operation(node));
 
-    let mut witness = labels.witness(property, describe_pattern(broken, &proof, &name));
+    let mut witness = labels.witness(property, describe_pattern(violation, &proof, &name));
     if is_causal(property) {
-        witness.pattern = Some(pattern_name(broken, &proof, property));
+        witness.pattern = Some(pattern_name(violation, &proof, property));
     }
 
     for edge in &proof.steps {
@@ -361,8 +377,8 @@ fn nodes_of(edge: &OpEdge) -> impl Iterator<Item = u32> + use<> {
 }
 
 /// Describes the violation in one sentence.
-fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> String) -> String {
-    match broken {
+fn describe_pattern(violation: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> String) -> String {
+    match violation {
         Pattern::Cycle(..) => {
             let mut names: Vec<String> = proof.claim().iter().map(|edge| name(edge.from)).collect();
             // Both nodes of a cas have the same name.
@@ -393,8 +409,8 @@ fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> Strin
 
 /// Returns the name of a bad pattern in Bouajjani et al., "On Verifying Causal Consistency" (POPL
 /// 2017).
-fn pattern_name(broken: &Pattern, proof: &Proof, property: Property) -> &'static str {
-    match broken {
+fn pattern_name(violation: &Pattern, proof: &Proof, property: Property) -> &'static str {
+    match violation {
         Pattern::Cycle(..) if is_in_causal_order(proof.claim()) => "CyclicCO",
         Pattern::Cycle(..) if property == Property::CausalMemory => "CyclicHB",
         Pattern::Cycle(..) => "CyclicCF",
@@ -404,7 +420,7 @@ fn pattern_name(broken: &Pattern, proof: &Proof, property: Property) -> &'static
     }
 }
 
-/// Returns true if none of the edges was inferred.
+/// Returns true if all edges are part of the causal order itself, and none was inferred from it.
 fn is_in_causal_order(edges: &[OpEdge]) -> bool {
     edges
         .iter()
@@ -430,8 +446,8 @@ fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
 }
 
 /// Returns the nodes that a violation names, each of which comes before the next. A cycle has none.
-fn chain_of(broken: &Pattern) -> Vec<u32> {
-    match broken {
+fn chain_of(violation: &Pattern) -> Vec<u32> {
+    match violation {
         Pattern::Cycle(..) => Vec::new(),
         Pattern::Initial(_, write, read) => vec![*write, *read],
         Pattern::Overwritten(_, nodes) => nodes.to_vec(),
@@ -449,20 +465,20 @@ struct Proof {
 
 impl Proof {
     /// Proves a violation in a graph whose first `nodes` vertices are reads and writes.
-    fn new(broken: &Pattern, nodes: u32) -> Self {
+    fn new(violation: &Pattern, nodes: u32) -> Self {
         let (Pattern::Cycle(graph, _)
         | Pattern::Initial(graph, ..)
-        | Pattern::Overwritten(graph, _)) = broken;
+        | Pattern::Overwritten(graph, _)) = violation;
         let mut builder = ProofBuilder {
             graph,
             nodes,
             steps: Vec::new(),
         };
 
-        if let Pattern::Cycle(_, cycle) = broken {
+        if let Pattern::Cycle(_, cycle) = violation {
             builder.add(cycle);
         }
-        for pair in chain_of(broken).windows(2) {
+        for pair in chain_of(violation).windows(2) {
             builder.add_path(pair[0], pair[1], graph.edges.len() as u32);
         }
         builder.finish()
@@ -491,45 +507,48 @@ impl ProofBuilder<'_> {
         }
     }
 
-    /// Adds the edges of a path or a cycle, which `row` lists by their indices. The two edges at an
-    /// auxiliary vertex are merged into one, which takes the reason of the edge that leaves the
-    /// vertex.
-    fn add(&mut self, row: &[u32]) {
+    /// Adds the edges of a path or a cycle, which `edge_indices` lists by their indices. The two
+    /// edges at an auxiliary vertex are merged into one, which takes the reason of the edge that
+    /// leaves the vertex.
+    fn add(&mut self, edge_indices: &[u32]) {
         let is_node = |vertex: u32| vertex < self.nodes;
-        let edges = row.iter().map(|&at| (self.graph.edges[at as usize], at));
+        let edges = edge_indices
+            .iter()
+            .map(|&at| (self.graph.edges[at as usize], at));
         let mut edges: Vec<(OpEdge, u32)> = edges.collect();
         // A cycle may begin at an auxiliary vertex, so rotate it to begin at a node.
         let first = edges.iter().position(|(edge, _)| is_node(edge.from));
         edges.rotate_left(first.unwrap_or(0));
 
-        let mut from = None;
-        for (mut edge, place) in edges {
-            edge.from = from.take().unwrap_or(edge.from);
+        // The node from which the previous edge led to an auxiliary vertex, if it did.
+        let mut pending_start = None;
+        for (mut edge, edge_index) in edges {
+            edge.from = pending_start.take().unwrap_or(edge.from);
             if !is_node(edge.to) {
-                from = Some(edge.from);
+                pending_start = Some(edge.from);
                 continue;
             }
             let is_known = |(it, _): &(OpEdge, u32)| (it.from, it.to) == (edge.from, edge.to);
             if !self.steps.iter().any(is_known) {
-                self.steps.push((edge, place));
+                self.steps.push((edge, edge_index));
             }
         }
     }
 
     /// Justifies the steps so far, and then their justifications. An edge is justified only by
-    /// earlier edges, so the proof is not circular.
+    /// edges that the graph had before it, so the proof is not circular.
     fn finish(mut self) -> Proof {
         let claimed = self.steps.len();
         let most = claimed.max(STEPS_MAX);
         let mut steps = Vec::new();
         // `self.steps` works as a queue: justifying a step appends more steps.
         while steps.len() < most
-            && let Some(&(edge, place)) = self.steps.get(steps.len())
+            && let Some(&(edge, edge_index)) = self.steps.get(steps.len())
         {
             steps.push(edge);
             match edge.label {
-                Reason::Seen(read) => self.add_path(edge.from, read, place),
-                Reason::Overwritten(write) => self.add_path(write, edge.to, place),
+                Reason::Seen(read) => self.add_path(edge.from, read, edge_index),
+                Reason::Overwritten(write) => self.add_path(write, edge.to, edge_index),
                 Reason::Session | Reason::ReadFrom | Reason::Initial => {}
             }
         }

@@ -5,6 +5,12 @@
 //! Each element is checked against its own adds and removes. After `add 1; remove 1; add 1`, one
 //! after the other, a final read must have 1. If the remove overlaps the second add, a final read
 //! may have 1 or not.
+//!
+//! | violation | a read | applies to |
+//! |---|---|---|
+//! | `unexpected` | has an element that no add had begun to add | all reads |
+//! | `undone` | has an element that was certainly removed | final reads |
+//! | `lost` | lacks an element that was certainly added, after all its removes | final reads |
 
 use std::collections::BTreeSet;
 
@@ -27,22 +33,24 @@ fn is_before(one: &Operation, other: &Operation) -> bool {
 struct ElementOps<'a> {
     added: Vec<&'a Operation>,
     removed: Vec<&'a Operation>,
-    /// The first remove that found the element.
-    taken: Option<&'a Operation>,
+    /// The first remove whose response says that it found the element.
+    confirmed_remove: Option<&'a Operation>,
     /// True if some read returned the element.
-    was_seen: bool,
+    was_read: bool,
 }
 
 impl<'a> ElementOps<'a> {
-    /// Returns the first add that certainly took effect, and began after all removes had ended.
-    /// Prefers an acknowledged add. `is_initial` is true if the set began with the element.
+    /// Returns an add that obliges final reads to have the element. Such an add certainly took
+    /// effect, and is *lasting*: it began after all removes had ended. Prefers an acknowledged add,
+    /// and then the first. `is_initial` is true if the set began with the element.
     fn lasting_add(&self, is_initial: bool) -> Option<&'a Operation> {
         let is_lasting = |add: &Operation| self.removed.iter().all(|it| is_before(it, add));
 
-        // Any read may be stale. So a read proves an add of unknown outcome only if the element
-        // cannot have come from before a remove.
+        // An add of unknown outcome took effect if a read has returned its element. But the read
+        // may be stale: after `add 1; remove 1; add 1`, it may have seen the first add. So a read
+        // is a proof only if every possible source of the element is a lasting add.
         let is_proved_by_read =
-            self.was_seen && !is_initial && self.added.iter().all(|add| is_lasting(add));
+            self.was_read && !is_initial && self.added.iter().all(|add| is_lasting(add));
 
         let lasting = self.added.iter().copied().filter(|add| {
             // If every add is lasting, whichever of them the read saw has left the element in the
@@ -60,13 +68,14 @@ enum Proof {
     /// The element's add succeeded, or it is an initial element.
     Acknowledged,
     /// The outcome of the element's add is unknown, but a read returned the element.
-    Seen,
+    Read,
 }
 
 impl Proof {
+    /// Returns the proof for a required element with this add. An initial element has no add.
     fn of(add: Option<&Operation>) -> Proof {
         match add.map(|add| &add.outcome) {
-            Some(Outcome::Info) => Proof::Seen,
+            Some(Outcome::Info) => Proof::Read,
             _ => Proof::Acknowledged,
         }
     }
@@ -105,7 +114,7 @@ impl Crdt for Set {
 
         // The loss of an acknowledged add is more convincing, so report a lost add of unknown
         // outcome only if there is no other violation.
-        strongest.or_else(|| reads().find_map(|read| set.find_lost(&read, Proof::Seen)))
+        strongest.or_else(|| reads().find_map(|read| set.find_lost(&read, Proof::Read)))
     }
 }
 
@@ -114,7 +123,8 @@ struct SetRead<'a, 'v> {
     op: &'a Operation,
     /// The element of a `contains`; `None` for a read of the whole set.
     asked: Option<&'v Value>,
-    seen: &'v [Value],
+    /// The elements that the read returned, or that a `contains` confirmed.
+    found: &'v [Value],
 }
 
 impl<'a, 'v> SetRead<'a, 'v> {
@@ -124,8 +134,8 @@ impl<'a, 'v> SetRead<'a, 'v> {
             ElementsCall::Read => None,
             _ => return None,
         };
-        let seen = elements_read(call, Some(returned.as_ref()?));
-        Some(SetRead { op, asked, seen })
+        let found = elements_read(call, Some(returned.as_ref()?));
+        Some(SetRead { op, asked, found })
     }
 }
 
@@ -137,9 +147,9 @@ struct SetHistory<'a, 'v> {
     finals: &'v FinalReads,
     elements: FxHashMap<&'v Value, ElementOps<'a>>,
     /// The elements that a final read must have, each with its add; `None` for an initial element.
-    kept: FxHashMap<&'v Value, Option<&'a Operation>>,
+    required: FxHashMap<&'v Value, Option<&'a Operation>>,
     /// The elements that a final read must not have, each with its remove.
-    gone: FxHashMap<&'v Value, &'a Operation>,
+    forbidden: FxHashMap<&'v Value, &'a Operation>,
 }
 
 impl<'a, 'v> SetHistory<'a, 'v> {
@@ -153,20 +163,21 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             elements.entry(element).or_default();
         }
 
-        let mut kept = FxHashMap::default();
-        let mut gone = FxHashMap::default();
+        let mut required = FxHashMap::default();
+        let mut forbidden = FxHashMap::default();
         for (&element, updates) in &elements {
             let is_initial = initial.contains(element);
             let times_added = updates.added.len() + usize::from(is_initial);
             if let Some(add) = updates.lasting_add(is_initial) {
-                kept.insert(element, Some(add));
+                required.insert(element, Some(add));
             } else if updates.removed.is_empty() && is_initial {
-                kept.insert(element, None);
-            } else if let Some(remove) = updates.taken
+                required.insert(element, None);
+            } else if let Some(remove) = updates.confirmed_remove
                 && times_added == 1
             {
-                // After several adds, the remove may have seen only one of them.
-                gone.insert(element, remove);
+                // The element was added only once, so the remove has undone that add. With several
+                // adds, it might have undone only one of them.
+                forbidden.insert(element, remove);
             }
         }
 
@@ -175,15 +186,15 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             ops,
             finals,
             elements,
-            kept,
-            gone,
+            required,
+            forbidden,
         }
     }
 
     /// Finds an element that `read` returned before any add of that element had begun.
     fn find_unexpected(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
         let is_in_time = |add: &&Operation| Some(add.invoked) < read.op.completed;
-        let element = read.seen.iter().find(|element| {
+        let element = read.found.iter().find(|element| {
             !self.initial.contains(*element) && !self.adds_of(element).iter().any(is_in_time)
         })?;
 
@@ -202,8 +213,9 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             return None;
         }
 
-        let mut seen = read.seen.iter();
-        let (element, &remove) = seen.find_map(|element| self.gone.get_key_value(element))?;
+        let mut elements = read.found.iter();
+        let (element, &remove) =
+            elements.find_map(|element| self.forbidden.get_key_value(element))?;
         let why = format!("{element} was removed, but is in a final read");
         Some(Breach::new("undone", why, vec![remove, read.op]))
     }
@@ -215,20 +227,20 @@ impl<'a, 'v> SetHistory<'a, 'v> {
             return None;
         }
 
-        let seen: FxHashSet<&Value> = read.seen.iter().collect();
+        let found: FxHashSet<&Value> = read.found.iter().collect();
         // A `contains` can only miss the element that it asked about.
         let mut lost = match read.asked {
-            Some(asked) => Vec::from_iter(self.kept.get_key_value(asked)),
-            None => Vec::from_iter(&self.kept),
+            Some(asked) => Vec::from_iter(self.required.get_key_value(asked)),
+            None => Vec::from_iter(&self.required),
         };
-        lost.retain(|(element, add)| !seen.contains(*element) && Proof::of(**add) == proof);
+        lost.retain(|(element, add)| !found.contains(*element) && Proof::of(**add) == proof);
         lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
         let (first, _) = lost.first()?;
 
         let listed = list_values(lost.iter().map(|(element, _)| **element));
         let how = match proof {
             Proof::Acknowledged => "added successfully",
-            Proof::Seen => "returned by another read",
+            Proof::Read => "returned by another read",
         };
         let mut why = format!("{how}, but missing from a final read: {listed}");
         let nodes = self.nodes_without(first).join(", ");
@@ -238,7 +250,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
 
         // The last earlier read that had the element shows when the element was lost.
         let mut reads = self.ops.iter().filter_map(SetRead::parse);
-        let sighting = reads.rfind(|it| is_before(it.op, read.op) && it.seen.contains(first));
+        let sighting = reads.rfind(|it| is_before(it.op, read.op) && it.found.contains(first));
         let adds = lost.iter().filter_map(|(_, add)| **add);
         let evidence = sighting.map(|it| it.op).into_iter().chain(adds);
         Some(Breach::new(
@@ -262,7 +274,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         let mut nodes = BTreeSet::new();
         for read in self.ops.iter().filter_map(SetRead::parse) {
             let is_final = self.finals.contains(&read.op.invoked);
-            if is_final && read.asked.is_none() && !read.seen.contains(element) {
+            if is_final && read.asked.is_none() && !read.found.contains(element) {
                 nodes.extend(read.op.node.as_deref());
             }
         }
@@ -282,7 +294,7 @@ fn index_elements<'a, 'v>(ops: &'v [ParsedOp<'a, Set>]) -> FxHashMap<&'v Value, 
                 let updates = elements.entry(element).or_default();
                 updates.removed.push(op);
                 if *returned == Some(ElementsReturn::Whether(true)) {
-                    updates.taken.get_or_insert(op);
+                    updates.confirmed_remove.get_or_insert(op);
                 }
             }
             _ => {}
@@ -292,7 +304,7 @@ fn index_elements<'a, 'v>(ops: &'v [ParsedOp<'a, Set>]) -> FxHashMap<&'v Value, 
     for ParsedOp { call, returned, .. } in ops {
         for element in elements_read(call, returned.as_ref()) {
             if let Some(updates) = elements.get_mut(element) {
-                updates.was_seen = true;
+                updates.was_read = true;
             }
         }
     }

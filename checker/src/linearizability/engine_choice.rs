@@ -9,6 +9,22 @@
 //! *monitor* is an algorithm that decides linearizability for one kind of object, without trying
 //! all orders. A *move* is one decision of a search, such as to put a call next in the order. Moves
 //! also measure its work.
+//!
+//! Calls with unknown outcomes make the *exact* search slow, because it must try each subset of
+//! them. So a *relaxed* search may take turns with it, which can use such a call any number of
+//! times. That only adds orders: if it finds none, the history is refuted, but an order that it
+//! finds proves nothing.
+//!
+//! `KeyChecker` goes through these states:
+//!
+//! ```text
+//! Ready ─┬─ zones or a monitor decide ──> Ordered or Refuted
+//!        ├─ they do not ────────────────> Running: the searches and the windows
+//!        └─ no search is allowed ───────> Exhausted
+//! ```
+//!
+//! Calls are given by their numbers. `may_run` receives the bytes in use, and returns false once a
+//! limit is reached.
 
 use std::sync::Arc;
 
@@ -40,11 +56,13 @@ const COUNTEREXAMPLE_WINDOW_MOVES: u64 = 1 << 14;
 
 /// The state of the check of one key. A check can be paused and resumed.
 pub(crate) enum KeyChecker {
+    /// No engine has begun yet.
     Ready(ReadyCheck),
     /// The calls have this order, which was verified.
     Ordered(Vec<u32>),
     /// The calls have no order. Contains the calls that prove it, if known, sorted by completion.
     Refuted(Vec<u32>),
+    /// The searches have begun. The check stays in this state after they have decided.
     Running(RunningCheck),
     /// The check of a history in which the order of events with equal times is a guess.
     Tied(Box<TiedCheck>),
@@ -62,10 +80,12 @@ pub(crate) struct ReadyCheck {
 
 pub(crate) struct RunningCheck {
     object: Arc<Object>,
+    /// The calls, prepared for the searches.
     timeline: Arc<Timeline>,
     timeline_bytes: usize,
+    /// The exact search. If the relaxed search refutes the calls, it takes this place.
     search: Box<dyn DepthFirst>,
-    /// A search that can only refute, but does so sooner if outcomes are unknown.
+    /// The relaxed search; `None` if it cannot help, or has ended.
     relaxed: Option<Box<dyn DepthFirst>>,
     /// The tracker of how long the searches have been stuck; `None` once the calls are known to
     /// support no windows.
@@ -81,11 +101,11 @@ impl RunningCheck {
             let turn = moves.min(MOVES_IN_TURN);
             moves -= turn;
 
-            let progress = self.run_exact(turn, may_run);
-            if progress == SearchStatus::Explained {
-                return progress;
+            let status = self.run_exact(turn, may_run);
+            if status == SearchStatus::Explained {
+                return status;
             }
-            if progress == SearchStatus::Refuted
+            if status == SearchStatus::Refuted
                 || self.run_relaxed(turn, may_run) == SearchStatus::Refuted
             {
                 self.relaxed = None;
@@ -103,8 +123,8 @@ impl RunningCheck {
 
     fn run_exact(&mut self, mut turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         // The limiter must also count the memory that is held outside this search.
-        let beside = self.timeline_bytes + self.bytes_of_relaxed();
-        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
+        let other_bytes = self.timeline_bytes + self.bytes_of_relaxed();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, other_bytes);
         self.search.run(&mut turn, &mut limiter)
     }
 
@@ -113,17 +133,17 @@ impl RunningCheck {
             return SearchStatus::Paused;
         };
 
-        let beside = self.timeline_bytes + self.search.bytes();
-        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
-        let progress = relaxed.run(&mut turn, &mut limiter);
-        match progress {
+        let other_bytes = self.timeline_bytes + self.search.bytes();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, other_bytes);
+        let status = relaxed.run(&mut turn, &mut limiter);
+        match status {
             // Keep the search that refuted the calls, because it knows which call to blame.
             SearchStatus::Refuted => self.search = relaxed,
             SearchStatus::Paused => self.relaxed = Some(relaxed),
             // This search may use calls repeatedly, so its order proves nothing.
             SearchStatus::Explained => {}
         }
-        progress
+        status
     }
 
     /// Looks for a window without an order, if the searches have been stuck for long enough.
@@ -141,14 +161,16 @@ impl RunningCheck {
     /// needs no further search of the whole history.
     fn window_for_counterexample(&self, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
         let stuck = self.search.furthest()?;
-        if stuck < LONG_SEARCH_CALLS || !supports_windows(&self.object, &self.timeline.calls) {
+        // The number of a call tells how many calls precede it.
+        let was_short = stuck < LONG_SEARCH_CALLS;
+        if was_short || !supports_windows(&self.object, &self.timeline.calls) {
             return None;
         }
         self.find_window(stuck, COUNTEREXAMPLE_WINDOW_MOVES, may_run)
     }
 
-    /// Returns the furthest completion that either search has reached. The relaxed search may reach
-    /// a violation while the exact one is still stuck before it.
+    /// Returns the call at whose completion a search is stuck; of the two searches, the later call.
+    /// The relaxed search may reach a violation while the exact one is still stuck before it.
     fn stuck_call(&self) -> Option<u32> {
         let searches = self.relaxed.iter().chain([&self.search]);
         let reached = searches.filter_map(|search| search.furthest());
@@ -156,8 +178,8 @@ impl RunningCheck {
     }
 
     fn find_window(&self, stuck: u32, moves: u64, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
-        let beside = self.timeline_bytes + self.search.bytes() + self.bytes_of_relaxed();
-        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
+        let other_bytes = self.timeline_bytes + self.search.bytes() + self.bytes_of_relaxed();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, other_bytes);
         find_refuted_window(&self.object, &self.timeline, stuck, moves, &mut limiter)
     }
 
@@ -183,8 +205,8 @@ impl KeyChecker {
 
     /// Continues for at most `moves` moves, and only while `may_run` accepts the memory in use.
     pub(crate) fn decide(&mut self, moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
-        if let KeyChecker::Ready(waiting) = self {
-            let Some(begun) = waiting.begin(may_run) else {
+        if let KeyChecker::Ready(ready) = self {
+            let Some(begun) = ready.begin(may_run) else {
                 return SearchStatus::Paused;
             };
             *self = begun;
@@ -228,6 +250,8 @@ impl KeyChecker {
         }
     }
 
+    /// Returns the call at which the calls are most likely refuted: the last call of a proof, or
+    /// else the call at which a search was stuck.
     pub(crate) fn blamed_call(&self) -> Option<u32> {
         match self {
             KeyChecker::Refuted(calls) => calls.last().copied(),

@@ -15,7 +15,7 @@ use tribunal_histories::{
 
 use super::scheduler::KeyJob;
 use super::{Limits, Options, Report, check};
-use super::{Prepared, explain, refuted_by};
+use super::{Prepared, explain, verdict_of_witness};
 use crate::Verdict;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::counterexample::witness::{Order, Witness, WitnessOp};
@@ -639,7 +639,7 @@ fn a_refutation_that_does_not_hold_is_unknown() {
             let Some(witness) = witnesses.pop() else {
                 continue;
             };
-            let verdict = refuted_by(witness);
+            let verdict = verdict_of_witness(witness);
             assert!(matches!(verdict, Verdict::Unknown(_)), "seed {seed}");
             unsound += 1;
         }

@@ -14,8 +14,10 @@
 //! *proved* order only puts A's write before A's read. So `write 2` may come between them, and the
 //! key is valid.
 //!
-//! Calls on other keys prove no more about this key. If a chain of them orders two of its calls,
-//! then either the chain stays in one session, or the times order those two calls too.
+//! Calls on other keys can be left out, because they order no further calls of this key. Suppose
+//! that a chain of calls on other keys leads from one call of this key to another. If the chain
+//! stays in one session, that session already orders the two. If it changes sessions, it moves to a
+//! later time there, so the times already order them.
 //!
 //! The ordinary checker of a key (`KeyChecker`) is fast, but knows only intervals, not sessions. So
 //! three checks take turns. A turn is measured in *moves*: decisions of a search, such as to put a
@@ -25,11 +27,14 @@
 //!    can only show that the key is valid.
 //! 2. [`SessionSearch`] checks the proved order, and can show either verdict.
 //! 3. If that search is stuck at a call, `KeyChecker` checks the times together with the order of
-//!    only that call's session, which intervals can express. That is weaker than the proved order,
-//!    so this can only show that the key is invalid.
+//!    only that call's session. Intervals can express that: the session's calls keep their guessed
+//!    positions, and every other call is widened to its whole ticks. That is weaker than the proved
+//!    order, so this can only show that the key is invalid.
 //!
 //! Unlike an order of intervals, the proved order is not local: each key may have an order, while
 //! all keys together have none. [`joint`] decides that.
+//!
+//! A *position*, or `place`, is the index of an event in the guessed order.
 
 pub(super) mod joint;
 
@@ -49,12 +54,13 @@ use super::limiter::{Limiter, MayRun};
 /// The number of moves that each check makes before the next one has its turn.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
-/// The indices of the first and the third check in `TiedCheck::bytes_of_engines`.
+/// The indices of the first and the third check in `TiedCheck::checker_bytes`.
 const GUESS: usize = 0;
 const ONE_SESSION: usize = 1;
 
-/// The number of moves without a longer order after which the search counts as stuck. A longer key
-/// gets one move for each call, so that the third check never takes most of the time.
+/// The number of moves without a longer order after which the search counts as stuck. If a key has
+/// more calls than this, their number is used instead. The third check has to go through all calls,
+/// and must not take most of the time.
 const MOVES_UNTIL_STUCK: u64 = 1 << 14;
 
 /// A history with its ticks.
@@ -83,19 +89,23 @@ pub(crate) struct TiedCheck {
     search: Option<SessionSearch>,
     /// The check of the times and one session's order, with that session's process.
     one_session: Option<(u64, KeyChecker)>,
+    /// The processes for which `one_session` has been started.
     tried_sessions: FxHashSet<u64>,
     /// The number of moves since `search` last found a longer order.
     moves_without_gain: u64,
     /// The last known sizes of `guess` and `one_session`.
-    bytes_of_engines: [usize; 2],
+    checker_bytes: [usize; 2],
+    /// The findings so far. `take_result` fills in their `order`.
     result: TiedResult,
+    /// The linearization that the first or the second check has found, as indices of calls.
     order: Option<Vec<u32>>,
 }
 
 /// The findings of a check, apart from its verdict.
 #[derive(Default)]
 pub(crate) struct TiedResult {
-    /// True if the guessed order is linearizable; `None` if that was not decided.
+    /// The verdict of the first check: true if the guessed order is linearizable. `None` if that
+    /// check has not finished.
     pub(crate) is_guess_right: Option<bool>,
     /// For a refuted key, the process whose own order probably shows the violation, and the longest
     /// partial order.
@@ -114,7 +124,7 @@ impl<'a> TiedHistory<'a> {
             is_of_client[place as usize] = true;
         }
 
-        // The writes of initial values have no times.
+        // The checker has added the first events, as writes of initial values. They have no times.
         let places = (recording.added_events()..is_of_client.len() as u32)
             .filter(|place| is_of_client[*place as usize]);
         let ticks = Ticks::of(places.map(|place| (place, recording.time_at(place))));
@@ -170,6 +180,8 @@ impl Ticks {
         let mut previous = Vec::with_capacity(guessed.len());
         for ((number, call), process) in (0..).zip(guessed).zip(processes) {
             previous.push(last_calls.get(process).copied().unwrap_or(NONE));
+            // A call with unknown outcome may take effect at any later time, so it precedes
+            // nothing.
             if !call.is_unknown() {
                 last_calls.insert(*process, number);
             }
@@ -238,7 +250,7 @@ impl TiedCheck {
             one_session: None,
             tried_sessions: FxHashSet::default(),
             moves_without_gain: 0,
-            bytes_of_engines: [0; 2],
+            checker_bytes: [0; 2],
             result: TiedResult::default(),
             order: None,
         }
@@ -276,7 +288,8 @@ impl TiedCheck {
         self.guess.is_none() && self.search.as_ref().is_some_and(|it| it.is_given_up)
     }
 
-    /// Returns the order, if one was found and it passes the replay.
+    /// Takes the order that was found. As a safeguard, returns it only if it respects the sessions,
+    /// and if replaying it on the object confirms it.
     pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
         self.order.take().filter(|order| {
             self.proved.keeps_sessions(order)
@@ -284,6 +297,7 @@ impl TiedCheck {
         })
     }
 
+    /// Takes the findings. The order in them is a copy, so that `Self::order` can still return it.
     pub(crate) fn take_result(&mut self) -> TiedResult {
         TiedResult {
             order: self.order.clone().unwrap_or_default(),
@@ -297,7 +311,7 @@ impl TiedCheck {
             return false;
         };
 
-        match self.run_engines(GUESS, &mut guess, turn, may_run) {
+        match self.run_key_checker(GUESS, &mut guess, turn, may_run) {
             SearchStatus::Paused => self.guess = Some(guess),
             SearchStatus::Refuted => self.result.is_guess_right = Some(false),
             SearchStatus::Explained => {
@@ -309,6 +323,7 @@ impl TiedCheck {
         false
     }
 
+    /// Gives the search of the proved order a turn.
     fn run_search(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         let mut search = self.search.take().unwrap_or_else(|| {
             SessionSearch::new(
@@ -331,6 +346,7 @@ impl TiedCheck {
             SearchStatus::Paused => self.search = Some(search),
             SearchStatus::Explained => self.order = Some(search.order()),
             SearchStatus::Refuted => {
+                // The longest partial order, and the call that could not follow it (`blamed`).
                 let end = search.deepest;
                 let furthest = FurthestOrders {
                     orders: vec![end.order],
@@ -350,7 +366,7 @@ impl TiedCheck {
             return false;
         };
 
-        match self.run_engines(ONE_SESSION, &mut checker, turn, may_run) {
+        match self.run_key_checker(ONE_SESSION, &mut checker, turn, may_run) {
             SearchStatus::Paused => self.one_session = Some((process, checker)),
             SearchStatus::Explained => {
                 // This order ignores the other sessions, so it proves nothing. But it can guide the
@@ -402,15 +418,15 @@ impl TiedCheck {
         self.moves_without_gain = 0;
     }
 
-    /// Runs `checker` for a turn, and records its memory in `bytes_of_engines[which]`.
-    fn run_engines(
+    /// Runs `checker` for a turn, and records its memory in `checker_bytes[which]`.
+    fn run_key_checker(
         &mut self,
         which: usize,
         checker: &mut KeyChecker,
         turn: u64,
         may_run: &mut MayRun<'_>,
     ) -> SearchStatus {
-        self.bytes_of_engines[which] = 0;
+        self.checker_bytes[which] = 0;
         let (bytes_of_others, mut own) = (self.bytes(), 0);
         let status = checker.decide(turn, &mut |bytes| {
             own = bytes;
@@ -418,16 +434,18 @@ impl TiedCheck {
         });
 
         if status == SearchStatus::Paused {
-            self.bytes_of_engines[which] = own;
+            self.checker_bytes[which] = own;
         }
         status
     }
 
+    /// Returns the memory of all three checks.
     fn bytes(&self) -> usize {
+        // A call is kept as guessed and as widened, with its predecessor and its process.
         let each = 2 * size_of::<Call>() + size_of::<u32>() + size_of::<u64>();
         self.guessed.len() * each
             + self.search.as_ref().map_or(0, SessionSearch::bytes)
-            + self.bytes_of_engines.iter().sum::<usize>()
+            + self.checker_bytes.iter().sum::<usize>()
     }
 }
 

@@ -36,8 +36,8 @@ use super::{numbered, numbers};
 const SAMPLES_MAX: usize = 64;
 
 /// The number of unseen values that are guessed above each known one. Each operation with unknown
-/// outcome may have used up one, so this many can come in a row. A run replaces a key before it has
-/// more unknown outcomes.
+/// outcome may have used up one, so this many can come in a row. That is enough for a run, whose
+/// clients move on to a new key before one has more unknown outcomes.
 const GAP_WIDTH: i64 = 8;
 
 /// The distance of fresh numbers from real ones. A number counts as fresh if the text of the state
@@ -141,7 +141,8 @@ impl Guesses {
     }
 }
 
-/// A request for the guesses for one part of a response.
+/// Identifies a set of guesses: those for the part at `path` in the response of an `operation`,
+/// which is an index among the model's operations.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct Question {
     pub(super) operation: usize,
@@ -182,9 +183,10 @@ impl<'a> PartSamples<'a> {
 pub(super) struct KeyValues {
     /// The values that appeared in a response before any argument, so the server chose them.
     from_server: BTreeSet<Value>,
+    /// The values from the server and from the clients.
     all: BTreeSet<Value>,
-    /// The responses of the operations that may change the state.
-    change_answers: Vec<Arc<Value>>,
+    /// The responses of the *updates*: the operations that may change the state.
+    update_answers: Vec<Arc<Value>>,
     /// The guesses for each question so far.
     cache: Mutex<FxHashMap<Question, Option<Arc<Guesses>>>>,
 }
@@ -194,7 +196,7 @@ impl KeyValues {
     pub(super) fn collect(classes: &[ClassKey], model: &ModelSpec) -> KeyValues {
         let mut from_server = BTreeSet::new();
         let mut from_clients = BTreeSet::new();
-        let mut change_answers = Vec::new();
+        let mut update_answers = Vec::new();
 
         for class in classes {
             from_clients.extend(atoms(&class.call.argument));
@@ -203,16 +205,17 @@ impl KeyValues {
             };
             let new_atoms = atoms(answer).into_iter();
             from_server.extend(new_atoms.filter(|atom| !from_clients.contains(atom)));
-            // A class that does not complete is the copy of a call for the time while it is open.
+            // A call also has a class that does not complete, for prefixes of the history in which
+            // it is still open. Skip that one, so that a response is not collected twice.
             if class.completes && !model.operations()[class.call.operation].access.is_read() {
-                change_answers.push(Arc::clone(answer));
+                update_answers.push(Arc::clone(answer));
             }
         }
 
         KeyValues {
             all: from_clients.union(&from_server).cloned().collect(),
             from_server,
-            change_answers,
+            update_answers,
             cache: Mutex::default(),
         }
     }
@@ -265,13 +268,16 @@ impl KeyValues {
         Some(Guesses { seen, gaps })
     }
 
-    /// Returns the values of the history to try: nil, the booleans, the server's values that no
-    /// change returned as this part, and, in a thorough search, all values up to the point of the
-    /// refutation.
+    /// Returns the values of the history to try:
+    ///
+    /// - nil and the booleans;
+    /// - the values that the server chose, except those that another update returned as this part,
+    ///   because a server seldom hands out an id twice;
+    /// - in a thorough search, all values up to the point of the refutation.
     fn seen_values(&self, question: &Question, classes: &[ClassKey]) -> BTreeSet<Value> {
         let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
 
-        let answers = self.change_answers.iter();
+        let answers = self.update_answers.iter();
         let taken: BTreeSet<&Value> = answers
             .map(|answer| part_at(answer, &question.path))
             .collect();

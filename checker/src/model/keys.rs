@@ -1,9 +1,12 @@
-//! Prepares a history for a check against a user's model: splits it into its keys, and numbers the
-//! calls on each.
+//! Prepares a history for a check of linearizability against a user's model.
 //!
-//! A model may let a *stale* read return an earlier state, and an *eventual* read return anything
-//! until the system has settled. The history marks a read as *final* if it came after that. Calls
-//! with the same arguments and response form a *class*, and share its number.
+//! `split_keys` splits the history into its keys. On each key, a `ModelDecoder` sorts the calls
+//! into numbered *classes*: calls with the same operation, argument and response. The search for an
+//! order sees only these numbers, and asks the model about them through `KeySteps`.
+//!
+//! A model may let some reads lag. A *stale* read may return an earlier state, and an *eventual*
+//! read anything. But the history marks a read as *final* if it came after the system had settled,
+//! and such a read must normally be current.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +33,10 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(2);
 /// The requirement on the stale and eventual reads that a history marks as final.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FinalReads {
+    /// They must return the current state. This is the usual check.
     Current,
+    /// They may lag like other reads. A second check uses this to tell whether lag is the only
+    /// cause of a violation.
     MayBeStale,
 }
 
@@ -53,12 +59,13 @@ pub(crate) fn split_keys(
         .and_then(|time| time.checked_add(DEADLINE_GRACE));
     let context = Arc::new(CheckContext {
         model,
-        // The samples show which types to guess for a response that was lost.
+        // A model may ask for a part of a response, such as an id that the server chose. If that
+        // response was lost, the checker must guess, and samples of other responses show the types.
         samples: Some(AnswerSamples::collect(history, model)),
         echoing: echoing_operations(history, pairs, model),
         deadline: time.and_then(|time| Instant::now().checked_add(time)),
     });
-    let current = match final_reads {
+    let must_be_current = match final_reads {
         FinalReads::Current => last_final_reads(history, pairs),
         FinalReads::MayBeStale => BTreeSet::new(),
     };
@@ -67,7 +74,7 @@ pub(crate) fn split_keys(
         let decoder = ModelDecoder::boxed(Arc::clone(&context));
         Ok(KeyReader::with_decoder(model.spec(), key, decoder))
     };
-    collect_keys(history, pairs, model.spec(), &new_reader, &current)
+    collect_keys(history, pairs, model.spec(), &new_reader, &must_be_current)
 }
 
 /// Creates the decoder of one key for a live check. That check runs while the history is recorded,
@@ -81,8 +88,9 @@ pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
     }))
 }
 
-/// Finds the operations whose completions all repeat their argument. In Jepsen's histories and in
-/// those of built-in workloads, such a completion only acknowledges a write.
+/// Returns the indices of the model's changing operations whose successful completions all repeat
+/// their argument. Jepsen and the built-in workloads record `write 3` as `ok 3`. That value only
+/// acknowledges the write, and must not be compared with the model's response.
 fn echoing_operations(history: &History, pairs: &[Pair], model: &ModelSpec) -> BTreeSet<usize> {
     // A user-defined workload records every response exactly as it was given, so a copy of the
     // argument is a real response.
@@ -134,7 +142,9 @@ struct ModelDecoder {
     context: Arc<CheckContext>,
     /// The call and the response of each class.
     signatures: Vec<ClassSignature>,
+    /// The facts that the search needs about each class.
     classes: Vec<CallClass>,
+    /// The number of each class, which is its index in both lists.
     numbers: FxHashMap<ClassSignature, u32>,
 }
 
@@ -148,23 +158,27 @@ impl ModelDecoder {
         })
     }
 
+    /// Returns the number of a class, and adds the class if it is new.
     fn intern(&mut self, signature: ClassSignature) -> u32 {
         if let Some(&class) = self.numbers.get(&signature) {
             return class;
         }
 
-        // To find the first violation, the checker also checks prefixes of the history. The call
-        // may still be open there, so it needs a second class: `unknown`. The model need not give
-        // the recorded response for that class. But it may ask for a part of the response, such as
-        // an id that the server chose, and the real value then saves guessing. So the class keeps
-        // it. A call that never completes is its own such class.
-        let mut unknown = self.classes.len() as u32;
-        if signature.completes {
-            unknown = self.intern(ClassSignature {
+        // To find the first violation, the checker also checks prefixes of the history. A call that
+        // completes later is still open in such a prefix, so it needs a second class, `unknown`,
+        // for which the model may give any response.
+        //
+        // That class still keeps the recorded response. If the model asks for a part of it, the
+        // real value saves guessing.
+        let unknown = if signature.completes {
+            self.intern(ClassSignature {
                 completes: false,
                 ..signature.clone()
-            });
-        }
+            })
+        } else {
+            // The call is open in every prefix, so this is the number of its own class.
+            self.classes.len() as u32
+        };
 
         let operation = &self.context.model.operations()[signature.call.operation];
         // The search learns only whether the call is read-only, and not which states it needs.

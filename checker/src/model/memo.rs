@@ -5,6 +5,13 @@
 //! Asking a model takes a thousand times as long as a step of a built-in specification. All keys
 //! begin in the same state, and a check of a history that is still being recorded repeats the same
 //! steps many times. So all searches for an order share one cache.
+//!
+//! The cache and the searches rely on a deterministic model. So some steps are *confirmed*: they
+//! are requested a second time, and the two replies must be equal. A model that fails this test, or
+//! changes the state in a read, has made a *mistake*. All further requests then fail.
+//!
+//! A *reply* comes from the model. A *response*, `answer` in the code, is what the server under
+//! test returns to its client.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -76,9 +83,11 @@ pub(super) struct ModelFailed;
 #[derive(Default)]
 pub(super) struct StepMemo {
     steps: Mutex<KnownSteps>,
-    /// The number of steps that the model was asked for.
-    asked: AtomicUsize,
+    /// The number of steps that were not in the cache.
+    request_count: AtomicUsize,
+    /// The description of the first mistake.
     failure: Mutex<Option<String>>,
+    /// True if `failure` is set. Each step tests this, which needs no lock.
     has_failed: AtomicBool,
 }
 
@@ -124,8 +133,8 @@ impl StepMemo {
 
 impl ModelSpec {
     /// Returns the reply to a step. If `must_confirm` is true, the model must have given that reply
-    /// twice. Callers require that when they repeat a refuted search, so that no violation rests on
-    /// a model that is not deterministic.
+    /// twice. A search that finds no order is repeated with this flag, so that no violation rests
+    /// on a model that is not deterministic.
     pub(super) fn reply(&self, step: &Step, must_confirm: bool) -> Result<Arc<Reply>, ModelFailed> {
         if self.memo.has_failed.load(Relaxed) {
             return Err(ModelFailed);
@@ -133,23 +142,25 @@ impl ModelSpec {
 
         // Release the lock before calling the model, so that other threads can continue.
         let known = self.memo.steps.lock().replies.get(step).cloned();
-        // `is_confirmed` is true if the reply is to be requested a second time below.
-        let (reply, is_confirmed) = match known {
+        let (reply, needs_repeat) = match known {
             Some(known) if known.is_confirmed || !must_confirm => return Ok(known.reply),
+            // The reply is cached, but has yet to be confirmed.
             Some(known) => (known.reply, true),
             None => {
-                let count = self.memo.asked.fetch_add(1, Relaxed);
+                let count = self.memo.request_count.fetch_add(1, Relaxed);
                 let is_sample = count < FIRST_REPEATED || count.is_multiple_of(REPEAT_PERIOD);
-                (Arc::new(self.ask(step, false)?), must_confirm || is_sample)
+                let is_repeat = false;
+                let reply = Arc::new(self.request(step, is_repeat)?);
+                (reply, must_confirm || is_sample)
             }
         };
 
-        if is_confirmed {
+        if needs_repeat {
             self.confirm(step, &reply)?;
         }
         let known = KnownReply {
             reply: Arc::clone(&reply),
-            is_confirmed,
+            is_confirmed: needs_repeat,
         };
         self.memo.remember(step, known);
         Ok(reply)
@@ -168,7 +179,9 @@ impl ModelSpec {
         self.memo.fail(text)
     }
 
-    fn ask(&self, step: &Step, is_repeat: bool) -> Result<Reply, ModelFailed> {
+    /// Sends a step to the model itself. `is_repeat` tells it that the request only confirms an
+    /// earlier one.
+    fn request(&self, step: &Step, is_repeat: bool) -> Result<Reply, ModelFailed> {
         let operation = &self.operations()[step.call.operation];
         let request = StepRequest {
             state: &step.state,
@@ -197,7 +210,8 @@ impl ModelSpec {
 
     /// Requests a step again, and fails if the reply differs from the `first`.
     fn confirm(&self, step: &Step, first: &Reply) -> Result<(), ModelFailed> {
-        let second = self.ask(step, true)?;
+        let is_repeat = true;
+        let second = self.request(step, is_repeat)?;
         if second == *first {
             return Ok(());
         }

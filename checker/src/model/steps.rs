@@ -1,9 +1,15 @@
 //! Runs a user's model on one key, as numbered states and steps that the search for a linearization
 //! can use. The model is supplied at run time, usually as a separate program.
 //!
-//! A step leads to a set of states of the model, of which a search chooses one. Where that set
-//! cannot be computed, the step leads to [`KeySteps::ANY`], in which every call is possible. So a
-//! refutation always holds, and an order that passes through this state proves nothing.
+//! A model may allow several states after a call. So a state of the search, a `StateId`, is the
+//! number of a *set* of the model's states (`ModelState`). A step takes a set and a *class*: a call
+//! together with its recorded response. It leads to the set of states that can follow. The search
+//! may then split that set, and try each of its states (`choices`).
+//!
+//! Sometimes the next set cannot be computed, for example because the model has failed. The step
+//! then leads to [`KeySteps::ANY`], in which every call is possible. That only allows more orders.
+//! So if the search finds no order, the history is refuted all the same. But an order that passes
+//! through `ANY` does not prove the history valid.
 //!
 //! For example, a model is a bag from which `take` removes any one element:
 //!
@@ -58,9 +64,9 @@ pub(super) struct CheckContext {
     /// `None` in a live check, which runs while the history is recorded. Such a check cannot guess,
     /// because the values may not have been seen yet.
     pub(super) samples: Option<AnswerSamples>,
-    /// The operations whose completions only repeat the argument, as Jepsen's writes do. Such a
-    /// completion acknowledges the call, and is not compared with the model's response like a real
-    /// one.
+    /// The indices of the model's operations whose completions only repeat the argument, as
+    /// Jepsen's writes do. Such a completion only acknowledges the call, and is not compared with
+    /// the model's response.
     pub(super) echoing: BTreeSet<usize>,
     pub(super) deadline: Option<Instant>,
 }
@@ -95,14 +101,14 @@ impl From<ModelFailed> for Doubt {
 /// The steps of a model on one key. Each is computed when a search first takes it.
 pub(super) struct KeySteps {
     context: Arc<CheckContext>,
-    /// The distinct pairs of a call and its response, called *classes*. A search refers to them by
-    /// index.
+    /// The classes of the key's history. A search refers to them by index.
     classes: Vec<ClassKey>,
     /// The values in the key's history, collected at the first guess. Most keys never need them.
     values: OnceLock<KeyValues>,
-    /// The effort for guesses and for checks of the model: quick at first, and thorough after a
-    /// refutation.
+    /// Quick at first, and thorough after a refutation. Thorough steps try more guesses. They also
+    /// ask the model everything twice, so that no refutation rests on a random reply.
     scrutiny: Mutex<Scrutiny>,
+    /// The sets by their numbers, and the steps that have been computed.
     table: Mutex<StateTable>,
     /// The size of the table, which a search reads on every move without the lock.
     bytes: AtomicUsize,
@@ -113,8 +119,10 @@ pub(super) struct KeySteps {
 }
 
 impl KeySteps {
+    /// The set that has only the model's initial state.
     pub(super) const INITIAL: StateId = 0;
-    /// The state that represents every state. Its set is empty.
+    /// Stands for "any state of the model". The table stores an empty set under this number. No
+    /// real step leads to an empty set, because such a step is impossible.
     const ANY: StateId = 1;
 
     pub(super) fn new(context: Arc<CheckContext>, classes: Vec<ClassKey>) -> KeySteps {
@@ -210,6 +218,8 @@ impl DynSteps for KeySteps {
         next
     }
 
+    /// Verifies an order that the search has found. Returns the set in which it ends, or `None` if
+    /// the order is impossible or proves nothing.
     fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
         let classes: Vec<u32> = classes.collect();
         let end = self.replay_order(state, &classes)?;
@@ -252,15 +262,19 @@ impl DynSteps for KeySteps {
         states.iter().map(single).collect()
     }
 
-    /// Switches to thorough guesses after a refutation. They include every value in the first
-    /// `classes` classes, which are those that had begun where the search failed. Returns true if
-    /// that is a change, so that the refuted search must start again.
-    fn look_closer(&self, classes: usize) -> bool {
+    /// Switches to thorough guesses after a refutation, which may only be due to a missing guess.
+    /// Returns true if that is a change, so that the refuted search must start again.
+    ///
+    /// The first `begun_classes` classes had begun where the search failed. The thorough guesses
+    /// include every value in them.
+    fn look_closer(&self, begun_classes: usize) -> bool {
         let mut scrutiny = self.scrutiny.lock();
-        if scrutiny.covers(classes) {
+        if scrutiny.covers(begun_classes) {
             return false;
         }
-        *scrutiny = Scrutiny::Thorough { classes };
+        *scrutiny = Scrutiny::Thorough {
+            classes: begun_classes,
+        };
         true
     }
 
@@ -268,8 +282,9 @@ impl DynSteps for KeySteps {
         self.doubt.lock().map(describe::doubt_text)
     }
 
-    /// Describes a call that no order can explain: the responses that the model would have given,
-    /// in the states that the longest partial orders reach.
+    /// Returns the report's sentence about a *dead end*: the call that no order gets past. The
+    /// sentence lists the responses that the model would have given, in the states that the longest
+    /// partial orders reach.
     fn explain(&self, dead_end: &DeadEnd<'_>) -> Option<String> {
         let class = &self.classes[dead_end.class as usize];
         let mut possible: Vec<Arc<ModelState>> = Vec::new();
@@ -297,8 +312,8 @@ impl DynSteps for KeySteps {
             class,
             expected,
             states: &possible,
-            // The sentence says so if the read was allowed to be stale, or had time to catch up
-            // (`waited`).
+            // `is_stale` and `waited` add to the sentence that the call was a read that was allowed
+            // to be stale, or that it had time to catch up.
             is_stale: dead_end.is_stale,
             key: dead_end.key,
             waited: dead_end.waited,

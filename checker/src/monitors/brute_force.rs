@@ -1,8 +1,21 @@
 //! Compares the monitors with a brute-force search on random histories. A *monitor* is an algorithm
 //! that decides linearizability for one kind of object, without trying all orders.
 //!
-//! The search follows the definition: all completed operations take effect, and some of those with
-//! an unknown outcome. An order of them must respect the order of completions and invocations.
+//! A monitor gives one of three answers, and each is tested:
+//!
+//! | answer | test |
+//! |---|---|
+//! | an order | the order is a linearization |
+//! | refuted, with the operations that it *blames* | brute force finds no order either |
+//! | `None`: it cannot decide | the monitor makes no promise for this history |
+//!
+//! A monitor's tests describe it in a `MonitorCase`, and pass that to the macro `tried!`.
+//! `assert_agrees` then compares it with brute force on small histories. `check_long` gives it
+//! histories that are too long for brute force, and whose verdict is known from how they were made.
+//!
+//! A `SimObject` is the sequential object, such as a queue. Its `step` performs an operation, and
+//! returns whether the operation's result was possible. An `Interval` is an operation with its
+//! times, and has no completion if its outcome is unknown.
 
 use std::hash::Hash;
 
@@ -15,12 +28,14 @@ type Intervals<O> = Vec<Interval<<O as SimObject>::Operation>>;
 
 /// A monitor, with the facts about it that the tests need.
 pub(super) struct MonitorCase<O: SimObject> {
+    /// The monitor itself.
     pub decide: fn(&[Interval<O::Operation>]) -> Option<Decision>,
-    /// Generates a random operation, which may be wrong.
+    /// Generates an arbitrary operation with an arbitrary result, to put mistakes into a history.
     pub any: fn(&mut Random) -> O::Operation,
-    /// Returns whether the monitor must decide the history.
+    /// Returns whether the monitor promises to decide this history.
     pub qualifies: fn(&[Interval<O::Operation>]) -> bool,
-    /// True if the blamed operations must be invalid by themselves.
+    /// True if the monitor promises that the blamed operations are an invalid history by
+    /// themselves.
     pub blames_what_has_no_order: bool,
 }
 
@@ -71,51 +86,64 @@ pub(super) fn without_peeks<O: Copy>(history: &[Interval<OrPeek<O>>]) -> Vec<Int
     others.collect()
 }
 
-/// The numbers of valid, refuted and undecided histories, and of undecided but invalid ones.
+/// The number of histories with each answer of the monitor.
 #[derive(Debug, Default)]
 struct VerdictCounts {
     valid: usize,
     refuted: usize,
     undecided: usize,
+    /// The undecided histories that are invalid.
     missed: usize,
 }
 
+/// Returns whether the history is linearizable, by trying all orders. An order has all completed
+/// operations, and any of those with an unknown outcome. It must respect real time.
 fn brute_force<O: SimObject + Eq + Hash>(history: &[Interval<O::Operation>]) -> bool {
-    fn rest<O: SimObject + Eq + Hash>(
+    /// Returns whether the remaining operations have an order from `state`. `placed` has a bit for
+    /// each operation that is in the order so far.
+    fn has_order<O: SimObject + Eq + Hash>(
         history: &[Interval<O::Operation>],
         placed: u32,
         state: &O,
-        seen: &mut FxHashSet<(u32, O)>,
+        visited: &mut FxHashSet<(u32, O)>,
     ) -> bool {
-        let left = || (0..history.len()).filter(|place| placed >> place & 1 == 0);
-        if left().all(|place| history[place].completed.is_none()) {
+        let remaining = || (0..history.len()).filter(|index| placed >> index & 1 == 0);
+        if remaining().all(|index| history[index].completed.is_none()) {
             return true;
         }
-        if !seen.insert((placed, state.clone())) {
+        if !visited.insert((placed, state.clone())) {
             return false;
         }
-        let first = left().filter_map(|place| history[place].completed).min();
-        left().any(|place| {
-            let interval = &history[place];
+
+        // An operation can be next unless a remaining one completed before it was invoked.
+        let first_end = remaining()
+            .filter_map(|index| history[index].completed)
+            .min();
+        remaining().any(|index| {
+            let interval = &history[index];
             let mut next = state.clone();
-            first.is_none_or(|first| interval.invoked <= first)
+            first_end.is_none_or(|end| interval.invoked <= end)
                 && next.step(&interval.operation, interval.completed.is_some())
-                && rest(history, placed | 1 << place, &next, seen)
+                && has_order(history, placed | 1 << index, &next, visited)
         })
     }
-    rest(history, 0, &O::default(), &mut FxHashSet::default())
+    has_order(history, 0, &O::default(), &mut FxHashSet::default())
 }
 
 /// Returns whether `order` is a linearization of the history.
 fn is_valid_order<O: SimObject>(history: &[Interval<O::Operation>], order: &[u32]) -> bool {
     let mut placed = vec![false; history.len()];
     let mut object = O::default();
-    let mut begun = 0;
+    let mut latest_invocation = 0;
     for &operation in order {
         let interval = &history[operation as usize];
-        begun = begun.max(interval.invoked);
-        if std::mem::replace(&mut placed[operation as usize], true)
-            || interval.completed.is_some_and(|place| place < begun)
+        latest_invocation = latest_invocation.max(interval.invoked);
+        let is_repeated = std::mem::replace(&mut placed[operation as usize], true);
+        let breaks_real_time = interval
+            .completed
+            .is_some_and(|end| end < latest_invocation);
+        if is_repeated
+            || breaks_real_time
             || !object.step(&interval.operation, interval.completed.is_some())
         {
             return false;
@@ -130,51 +158,53 @@ fn small_history<O: SimObject>(random: &mut Random, length: usize) -> Intervals<
     let mut object = O::default();
     let widths = [2, 4, 7, 12, 40];
     let width = widths[random.below(5) as usize];
-    let places = (1..=length as u32).map(|number| {
+    let intervals = (1..=length as u32).map(|number| {
         let operation = object.draw(random, number);
         object.step(&operation, true);
-        // Effects are 4 apart, so that intervals overlap more or less with the width. The 40 is the
-        // largest width, and keeps invocations from going below 0.
-        let place = 4 * number + 40;
+        // An interval extends up to `width` on both sides of its effect. Effects are 4 apart, so a
+        // larger width gives more overlap. The 40 is the largest width, and keeps invocations from
+        // going below 0.
+        let effect_time = 4 * number + 40;
         Interval {
             operation,
-            invoked: place - random.below(width) as u32,
-            completed: Some(place + random.below(width) as u32),
+            invoked: effect_time - random.below(width) as u32,
+            completed: Some(effect_time + random.below(width) as u32),
         }
     });
-    let mut history: Intervals<O> = places.collect();
+    let mut history: Intervals<O> = intervals.collect();
+
     // Shuffle the operations, so that their indices do not reveal the order.
-    for place in 1..history.len() {
-        let other = random.below(place as u64 + 1) as usize;
-        history.swap(place, other);
+    for index in 1..history.len() {
+        let other = random.below(index as u64 + 1) as usize;
+        history.swap(index, other);
     }
     history
 }
 
-/// Makes one random change: replaces, swaps or removes an operation, or shrinks or moves its
-/// interval.
+/// Makes one random change to an operation. Replaces it with `any`, swaps it with another, shrinks
+/// its interval to its start or its end, moves it to a later time, or removes it.
 fn mutate<O: SimObject>(random: &mut Random, history: &mut Intervals<O>, any: O::Operation) {
-    let place = random.below(history.len() as u64) as usize;
+    let index = random.below(history.len() as u64) as usize;
     let other = random.below(history.len() as u64) as usize;
     match random.below(6) {
-        0 => history[place].operation = any,
+        0 => history[index].operation = any,
         1 => {
-            let operation = history[place].operation.clone();
-            history[place].operation = std::mem::replace(&mut history[other].operation, operation);
+            let operation = history[index].operation.clone();
+            history[index].operation = std::mem::replace(&mut history[other].operation, operation);
         }
-        2 => history[place].completed = Some(history[place].invoked),
+        2 => history[index].completed = Some(history[index].invoked),
         3 => {
-            if let Some(completed) = history[place].completed {
-                history[place].invoked = completed;
+            if let Some(completed) = history[index].completed {
+                history[index].invoked = completed;
             }
         }
         4 => {
             let moved = random.below(12) as u32;
-            history[place].invoked += moved;
-            history[place].completed = history[place].completed.map(|place| place + moved);
+            history[index].invoked += moved;
+            history[index].completed = history[index].completed.map(|end| end + moved);
         }
         _ => {
-            history.remove(place);
+            history.remove(index);
         }
     }
 }
@@ -183,7 +213,8 @@ fn mutate<O: SimObject>(random: &mut Random, history: &mut Intervals<O>, any: O:
 /// more.
 const HISTORIES: usize = 10_000;
 
-/// Asserts that the monitor refutes only invalid histories, and that it finds most of them.
+/// Asserts that the monitor refutes only invalid histories, and that it finds most of them. Unlike
+/// `assert_agrees`, this allows it to leave the valid ones undecided.
 pub(super) fn assert_refutes<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, part: usize) {
     of_each_shape(case, part, |counts, histories, shape| {
         assert!(counts.refuted > histories / 10, "{shape}");
@@ -191,7 +222,8 @@ pub(super) fn assert_refutes<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, pa
     });
 }
 
-/// Asserts that the monitor agrees with the brute-force search.
+/// Asserts that the monitor agrees with the brute-force search, and decides most histories. Tests
+/// `HISTORIES / part` histories of each shape.
 pub(super) fn assert_agrees<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, part: usize) {
     of_each_shape(case, part, |counts, histories, shape| {
         assert!(counts.valid > histories / 5, "{shape}");
@@ -200,7 +232,8 @@ pub(super) fn assert_agrees<O: SimObject + Eq + Hash>(case: &MonitorCase<O>, par
     });
 }
 
-/// Compares histories of each shape, and lets `check` examine the counts.
+/// Compares histories of each shape, which asserts that no answer is wrong. Then calls `check` with
+/// the counts, the number of histories, and a description of the shape.
 fn of_each_shape<O: SimObject + Eq + Hash>(
     case: &MonitorCase<O>,
     part: usize,
@@ -220,8 +253,9 @@ fn of_each_shape<O: SimObject + Eq + Hash>(
     }
 }
 
-/// Compares the monitor with brute force on random histories. About half of the operations with an
-/// unknown outcome never happened.
+/// Compares the monitor with brute force on random histories of up to `length` operations. Each
+/// begins as a valid history, and gets up to four changes. Then some outcomes become unknown. About
+/// half of those operations are replaced, so that they stand for calls that never took effect.
 fn compare<O: SimObject + Eq + Hash>(
     case: &MonitorCase<O>,
     seed: u64,
@@ -248,23 +282,23 @@ fn compare<O: SimObject + Eq + Hash>(
                 }
             }
         }
-        let expected = brute_force::<O>(&history);
+        let is_linearizable = brute_force::<O>(&history);
         match (case.decide)(&history) {
             None => {
                 assert!(!(case.qualifies)(&history), "{history:?}");
                 counts.undecided += 1;
-                counts.missed += usize::from(!expected);
+                counts.missed += usize::from(!is_linearizable);
             }
             Some(Decision::Order(order)) => {
                 assert!(
                     is_valid_order::<O>(&history, &order),
                     "{history:?} not by {order:?}"
                 );
-                assert!(expected, "{history:?}");
+                assert!(is_linearizable, "{history:?}");
                 counts.valid += 1;
             }
             Some(Decision::Refuted { blame }) => {
-                assert!(!expected, "{history:?}");
+                assert!(!is_linearizable, "{history:?}");
                 assert!(!blame.is_empty());
                 let blamed = blame
                     .iter()

@@ -4,8 +4,12 @@
 //! These monitors require that each value is put in only once, so each take identifies its put.
 //! `Contents` groups the history by value, with one `Lifespan` for each. A monitor then finds an
 //! order of the contents, or *blames* a few operations that have no order even by themselves. This
-//! file handles two things for all of them: operations that found the container empty
-//! (`empty_moments`), and takes with an unknown outcome (`decide`).
+//! file handles two things for all of them:
+//!
+//! - Operations that found the container empty; see `empty_moments`.
+//! - *Pending takes*, whose outcome is unknown; see `decide`. A value that no completed take
+//!   returned is at first assumed to stay inside forever. To *release* it is to let a pending take
+//!   remove it.
 
 mod gather;
 
@@ -45,7 +49,7 @@ pub(super) fn translate<O>(
 /// The approximate memory for each operation during the search, in bytes.
 pub(super) const OP_BYTES: usize = 100;
 
-/// A placeholder for some take with an unknown outcome, before it is decided which one.
+/// An operation number that stands for some pending take, until `assign_pending` decides which.
 const PENDING: u32 = NONE - 1;
 
 /// A value and the operations on it.
@@ -86,8 +90,8 @@ impl Lifespan {
         self.take != NONE
     }
 
-    /// Returns true if the value may either stay inside or leave: no completed take returned it,
-    /// but the second attempt of [`decide`] allows a take with an unknown outcome to remove it.
+    /// Returns true if the value is free to stay inside or to leave: no completed take returned it,
+    /// but the second attempt of [`decide`] has released it.
     pub(super) fn may_stay(&self) -> bool {
         self.take == PENDING
     }
@@ -130,39 +134,40 @@ pub(super) struct Contents {
     pending: Vec<TimedOp>,
 }
 
+/// The monitor of one kind of container. Returns a linearization, as indices of operations.
 pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<u32>, Failure> + 'a;
 
-/// Decides a history. The callback `order` finds an order of the contents, or operations that
+/// Decides a history. The callback `find_order` finds an order of the contents, or operations that
 /// refute the history.
 ///
-/// A take with an unknown outcome may have taken any value, or none. Three attempts handle that:
+/// A pending take may have taken any value, or none. Three attempts handle that:
 ///
-/// 1. No such take removed anything. An order proves the history valid.
-/// 2. Every value that stayed inside may leave once the first such take has begun, as if there were
-///    enough takes. If there is no order, the history is invalid. An order counts if enough takes
-///    are early enough.
-/// 3. Start again from the first attempt. Its failure blamed some value that stayed inside, so let
-///    one such take remove that value, and repeat. An order proves the history valid. But the
-///    choices are guesses, so a failure proves nothing.
+/// 1. Assume that no pending take removed anything. An order proves the history valid.
+/// 2. Release all values that stayed inside, from the time at which the first pending take began.
+///    That allows more than really can happen, so a failure proves the history invalid. An order
+///    counts only if `assign_pending` finds a real take, early enough, for each released value.
+/// 3. Go back to the first attempt, whose failure blamed some value that stayed inside. Release
+///    only that value, and repeat. An order proves the history valid. But the choices are guesses,
+///    so a failure proves nothing.
 pub(super) fn decide(
     intervals: &[Interval<ItemOp>],
-    order: &OrderFn<'_>,
+    find_order: &OrderFn<'_>,
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     let contents = Contents::new(intervals, limiter)?;
-    let blame = match order(&contents, limiter) {
+    let blame = match find_order(&contents, limiter) {
         Err(Failure::Refuted(blame)) if !contents.pending.is_empty() => blame,
         found => return found,
     };
 
     let mut all_released = contents.clone();
     all_released.release_all();
-    let found = order(&all_released, limiter)?;
+    let found = find_order(&all_released, limiter)?;
     if let Some(order) = all_released.assign_pending(intervals, found) {
         return Ok(order);
     }
 
-    release_one_by_one(intervals, contents, blame, order, limiter)
+    release_one_by_one(intervals, contents, blame, find_order, limiter)
 }
 
 /// Makes the third attempt of [`decide`]. `blame` refutes `contents` as it is.
@@ -170,7 +175,7 @@ fn release_one_by_one(
     intervals: &[Interval<ItemOp>],
     mut contents: Contents,
     mut blame: Blame,
-    order: &OrderFn<'_>,
+    find_order: &OrderFn<'_>,
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     for _ in 0..STEPS_MAX / intervals.len() {
@@ -187,7 +192,7 @@ fn release_one_by_one(
             .release_one(&blame, until.into())
             .ok_or(Failure::Undecided)?;
 
-        blame = match order(&contents, limiter) {
+        blame = match find_order(&contents, limiter) {
             Err(Failure::Refuted(blame)) => blame,
             found => return found,
         };
@@ -211,7 +216,7 @@ impl Contents {
         };
         for place in 0..self.values.len() {
             if !self.values[place].is_taken() {
-                self.take(place, PENDING, first.time);
+                self.set_take(place, PENDING, first.time);
             }
         }
         sort_by_u64(&mut self.values, |lifespan| lifespan.take_from);
@@ -226,13 +231,13 @@ impl Contents {
         let early = self.pending.partition_point(|take| take.time <= until);
         let take = self.pending.remove(early.checked_sub(1)?);
 
-        self.take(place, take.operation, take.time);
+        self.set_take(place, take.operation, take.time);
         sort_by_u64(&mut self.values, |lifespan| lifespan.take_from);
         Some(())
     }
 
     /// Lets the operation `take`, which began at `from`, remove the value at this index.
-    fn take(&mut self, place: usize, take: u32, from: Time) {
+    fn set_take(&mut self, place: usize, take: u32, from: Time) {
         let peeks = self.peeks_of(&self.values[place]);
         let last_peek = peeks.last().map_or(0, |peek| peek.from);
         let lifespan = &mut self.values[place];
@@ -251,8 +256,9 @@ impl Contents {
         peeks.chain(self.empties.iter().map(|empty| empty.from))
     }
 
-    /// Returns the take with an unknown outcome that begins after `used` others. If there are too
-    /// few, returns the placeholder, which `assign_pending` later drops or rejects.
+    /// Returns the earliest pending take that is left once `used` of them have been used. If none
+    /// is left, returns `PENDING` at the time `NEVER`. `assign_pending` rejects an order that needs
+    /// it.
     pub(super) fn pending_take(&self, used: usize) -> TimedOp {
         self.pending
             .get(used)
@@ -317,8 +323,12 @@ impl Contents {
         Ok(moments)
     }
 
-    /// Returns the spans during which the values are inside. The first value that may stay can
-    /// leave once one take with an unknown outcome has begun, the second once two have, and so on.
+    /// Returns the spans during which the values are certainly inside.
+    ///
+    /// Each released value needs a pending take of its own. So the container can be empty only once
+    /// as many pending takes have begun as released values were put. To express that, the released
+    /// value that was put first stays until the first pending take begins, the next until the
+    /// second, and so on.
     fn busy_spans(&self) -> Vec<BusySpan> {
         let inside = (0..).zip(&self.values);
         let mut inside: Vec<BusySpan> = inside
@@ -341,14 +351,16 @@ impl Contents {
         intervals: &[Interval<ItemOp>],
         mut order: Vec<u32>,
     ) -> Option<Vec<u32>> {
-        // Takes after the last completed operation are not needed.
-        let needed = order
+        // A released value has to leave only if it would be in the way of a later take or peek. So
+        // drop the placeholders after the last of those. Their values stay inside.
+        let last_take_or_peek = order
             .iter()
             .rposition(|&operation| operation != PENDING && !is_put(intervals, operation));
-        let mut place = 0;
+        let mut position = 0;
         order.retain(|&operation| {
-            place += 1;
-            operation != PENDING || needed.is_some_and(|needed| place <= needed)
+            let is_needed = last_take_or_peek.is_some_and(|last| position < last);
+            position += 1;
+            operation != PENDING || is_needed
         });
 
         let used: FxHashSet<u32> = order.iter().copied().collect();
@@ -356,7 +368,7 @@ impl Contents {
             .pending
             .iter()
             .filter(|take| !used.contains(&take.operation));
-        let mut begun = 0;
+        let mut latest_invocation = 0;
         for operation in &mut order {
             if *operation == PENDING {
                 *operation = unused.next()?.operation;
@@ -364,8 +376,8 @@ impl Contents {
 
             // No operation may end before an earlier one of the order begins.
             let interval = &intervals[*operation as usize];
-            begun = begun.max(interval.from());
-            if interval.until() < begun {
+            latest_invocation = latest_invocation.max(interval.from());
+            if interval.until() < latest_invocation {
                 return None;
             }
         }

@@ -1,16 +1,29 @@
-//! Monitors sets with adds but no removes, and with reads of the whole set.
+//! Decides whether the history of a set is linearizable, without a search. The set has adds, tests
+//! for one element and reads of the whole set, but no removes.
 //!
-//! An element is present from the first add that took effect. So every operation on the element
-//! bounds that moment. The moment comes after the invocation of an add that may be the first, and
-//! of any operation that did not find the element. It comes before the completion of every add, and
-//! of any operation that found the element.
+//! Such a set only grows, so its reads dictate most of the order:
 //!
-//! All reads must be ordered by inclusion. This places each element between two reads, or after all
-//! of them if no read saw it. The order of elements between the same two reads does not matter. The
-//! history is valid if no operation is placed before one that had ended when it began.
+//! 1. `GrowingSet::new` bounds the moment at which each element appears. That moment comes after
+//!    the invocation of the add that inserts the element, and of any test that did not find it. It
+//!    comes before the completion of every add of the element, and of any test that found it.
+//! 2. `order_reads` sorts the reads by size. Each must include all smaller ones. Reads of the same
+//!    size form a *group*. An element belongs to the first group that saw it, or comes after all
+//!    groups if no read did.
+//! 3. `steps` lists the reads, and the add that inserts each element. These *steps* fall into
+//!    *stages*: the adds of the first group, its reads, the adds of the second group, and so on.
+//!    The order within a stage does not matter.
+//! 4. `place_steps` gives each step the earliest possible time. The history is invalid if a step
+//!    had ended before a step of an earlier stage could begin.
+//! 5. `place_observers` fits in the other operations. The bounds from 1 have left room for them.
+//!
+//! For example, reads of `{a}` and `{a, b, c}` give four stages:
+//!
+//! ```text
+//! add a    <    read -> {a}    <    add b, add c    <    read -> {a, b, c}
+//! ```
 //!
 //! This history is invalid even though all operations overlap, because neither read includes the
-//! other:
+//! other. `0..9` is the time from invocation to completion:
 //!
 //! ```text
 //! 0..9   add a
@@ -56,6 +69,7 @@ pub fn decide<L: AsRef<[u32]>>(intervals: &[Interval<Operation<L>>]) -> Decision
     decide_within(intervals, &mut Limiter::none()).expect("nothing ends it")
 }
 
+/// Like `decide`, but returns `None` if the limiter's time or memory runs out.
 pub(crate) fn decide_within<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     limiter: &mut Limiter<'_>,
@@ -64,48 +78,55 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     to_decision(set.order_reads(limiter).and_then(|()| Ok(set.order()?)))
 }
 
-/// The bounds on the moment at which an element appears, each with the operation that sets it.
+/// The group of an element that no read saw.
+const AFTER_ALL_GROUPS: u32 = u32::MAX;
+
+/// The bounds on the moment at which an element appears. A `TimedOp` is a time together with the
+/// operation that it comes from, which is blamed for a conflict. Operations are given by their
+/// indices in the history, and `NONE` stands for no operation.
 #[derive(Clone, Debug)]
 struct ElementBounds {
     /// The add that reported the element as new.
     new_by: Option<u32>,
-    /// The earliest add that may have been the first.
-    earliest: TimedOp,
+    /// The earliest invocation of an add without a known result. That add may have been the first.
+    earliest_possible_add: TimedOp,
     /// The latest invocation of an operation that did not find the element.
     not_before: TimedOp,
     /// The earliest completion of an operation that added or found the element.
     until: TimedOp,
     /// The smallest read that saw the element.
-    read: Option<u32>,
-    /// The group of that read: the number of different sizes among smaller reads.
+    first_read: Option<u32>,
+    /// The group of that read, or `AFTER_ALL_GROUPS`.
     group: u32,
-    /// The last read whose list was found to contain the element.
-    listed: u32,
-    /// The time at which the element appears in the order.
-    since: Option<Time>,
+    /// The last read in which `mark_listed` has met the element.
+    last_listed_by: u32,
+    /// The time at which the element appears, once `place_steps` has chosen it.
+    present_since: Option<Time>,
 }
 
 impl ElementBounds {
     const NEW: ElementBounds = ElementBounds {
         new_by: None,
-        earliest: TimedOp::new(NEVER, NONE),
+        earliest_possible_add: TimedOp::new(NEVER, NONE),
         not_before: TimedOp::new(0, NONE),
         until: TimedOp::new(NEVER, NONE),
-        read: None,
-        group: u32::MAX,
-        listed: NONE,
-        since: None,
+        first_read: None,
+        group: AFTER_ALL_GROUPS,
+        last_listed_by: NONE,
+        present_since: None,
     };
 
-    /// Returns the add that makes the element a member.
+    /// Returns the add that inserts the element. If no add reported it as new, takes the earliest
+    /// candidate, which leaves the most room.
     fn first_add(&self) -> Option<u32> {
-        let earliest = Some(self.earliest.operation).filter(|&add| add != NONE);
+        let earliest = Some(self.earliest_possible_add.operation).filter(|&add| add != NONE);
         self.new_by.or(earliest)
     }
 
-    /// Returns true if any operation proves that the element was present.
+    /// Returns true if any operation proves that the element was present. Otherwise all its adds
+    /// have an unknown outcome, and the order can leave them out.
     fn is_required(&self) -> bool {
-        self.read.is_some() || self.until.operation != NONE
+        self.first_read.is_some() || self.until.operation != NONE
     }
 }
 
@@ -116,16 +137,19 @@ struct GroupedRead {
     group: u32,
 }
 
+/// The history of one set, indexed by element.
 struct GrowingSet<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     elements: Vec<ElementBounds>,
-    /// The element of each operation; [`NONE`] for reads, and for operations that reveal nothing.
-    about: Vec<u32>,
-    places: FxHashMap<u32, u32>,
+    /// For each operation, the index of its element in `elements`. [`NONE`] for reads, and for
+    /// tests whose result is unknown.
+    element_of: Vec<u32>,
+    /// The index in `elements` of each element that an add or a test names.
+    element_indices: FxHashMap<u32, u32>,
     /// The completed reads, smallest first.
     reads: Vec<GroupedRead>,
     /// Two adds that both reported the same element as new.
-    twice: Option<Vec<u32>>,
+    added_twice: Option<Vec<u32>>,
 }
 
 impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
@@ -136,16 +160,16 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         let mut set = GrowingSet {
             intervals,
             elements: Vec::new(),
-            about: Vec::with_capacity(intervals.len()),
-            places: FxHashMap::default(),
+            element_of: Vec::with_capacity(intervals.len()),
+            element_indices: FxHashMap::default(),
             reads: Vec::new(),
-            twice: None,
+            added_twice: None,
         };
 
         for (operation, interval) in (0..).zip(intervals) {
             check_limit(limiter, OP_BYTES * intervals.len())?;
             let is_known = interval.completed.is_some();
-            let about = match interval.operation {
+            let index = match interval.operation {
                 Operation::Add { element, added } => set.record_add(operation, element, added),
                 Operation::Contains { element, present } if is_known => {
                     set.record_contains(operation, element, present)
@@ -159,7 +183,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 }
                 Operation::Contains { .. } | Operation::Read(_) => NONE,
             };
-            set.about.push(about);
+            set.element_of.push(index);
         }
         Ok(set)
     }
@@ -168,8 +192,8 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     fn record_add(&mut self, add: u32, element: u32, added: Option<bool>) -> u32 {
         let (invocation, completion) = (self.invocation(add), self.completion(add));
         let is_known = self.interval(add).completed.is_some();
-        let place = self.intern(element);
-        let bounds = &mut self.elements[place as usize];
+        let index = self.intern(element);
+        let bounds = &mut self.elements[index as usize];
 
         if is_known {
             bounds.until = bounds.until.min(completion);
@@ -177,36 +201,37 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         match (added, bounds.new_by) {
             (Some(true), None) if is_known => bounds.new_by = Some(add),
             (Some(true), Some(first)) if is_known => {
-                self.twice.get_or_insert_with(|| vec![first, add]);
+                self.added_twice.get_or_insert_with(|| vec![first, add]);
             }
             (Some(false), _) if is_known => {}
             // An add that did not report a result may have been the first.
-            _ => bounds.earliest = bounds.earliest.min(invocation),
+            _ => bounds.earliest_possible_add = bounds.earliest_possible_add.min(invocation),
         }
-        place
+        index
     }
 
     /// Narrows the bounds of the element, and returns its index.
     fn record_contains(&mut self, contains: u32, element: u32, present: bool) -> u32 {
         let (invocation, completion) = (self.invocation(contains), self.completion(contains));
-        let place = self.intern(element);
-        let bounds = &mut self.elements[place as usize];
+        let index = self.intern(element);
+        let bounds = &mut self.elements[index as usize];
 
         if present {
             bounds.until = bounds.until.min(completion);
         } else {
             bounds.not_before = bounds.not_before.max(invocation);
         }
-        place
+        index
     }
 
+    /// Returns the index of the element in `elements`, and adds an entry if it has none.
     fn intern(&mut self, element: u32) -> u32 {
         let next = self.elements.len() as u32;
-        let place = *self.places.entry(element).or_insert(next);
-        if place == next {
+        let index = *self.element_indices.entry(element).or_insert(next);
+        if index == next {
             self.elements.push(ElementBounds::NEW);
         }
-        place
+        index
     }
 
     fn read_result(&self, read: u32) -> &'a [u32] {
@@ -231,12 +256,14 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     /// Orders the reads by inclusion, or returns reads that contradict each other.
     fn order_reads(&mut self, limiter: &mut Limiter<'_>) -> Result<(), Failure> {
         let mut reads = std::mem::take(&mut self.reads);
+        // Sort by size, and then by invocation, which has 32 bits.
         sort_by_u64(&mut reads, |read| {
             let size = self.read_result(read.operation).len() as u64;
             size << 32 | self.interval(read.operation).from()
         });
 
-        let mut seen = 0;
+        // The number of different elements in all reads so far.
+        let mut union_size = 0;
         let mut group = 0;
         let mut last_size = None;
         for read in &mut reads {
@@ -246,9 +273,10 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             }
             read.group = group;
 
-            // The read must contain everything that smaller reads saw.
-            seen += self.mark_listed(*read, limiter)?;
-            if seen != size {
+            // The read contains everything that earlier reads saw exactly if it is as large as the
+            // union of all reads so far.
+            union_size += self.mark_listed(*read, limiter)?;
+            if union_size != size {
                 return Err(self.blame_missing(read.operation).into());
             }
         }
@@ -267,17 +295,17 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         let mut new = 0;
         for element in self.read_result(read.operation) {
             check_limit(limiter, OP_BYTES * self.intervals.len())?;
-            let Some(&place) = self.places.get(element) else {
+            let Some(&index) = self.element_indices.get(element) else {
                 return Err(vec![read.operation].into());
             };
-            let bounds = &mut self.elements[place as usize];
-            if bounds.listed == read.operation {
+            let bounds = &mut self.elements[index as usize];
+            if bounds.last_listed_by == read.operation {
                 return Err(vec![read.operation].into());
             }
 
-            bounds.listed = read.operation;
-            if bounds.read.is_none() {
-                bounds.read = Some(read.operation);
+            bounds.last_listed_by = read.operation;
+            if bounds.first_read.is_none() {
+                bounds.first_read = Some(read.operation);
                 bounds.group = read.group;
                 new += 1;
             }
@@ -290,15 +318,15 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         let seen_by = self
             .elements
             .iter()
-            .filter(|bounds| bounds.listed != read)
-            .find_map(|bounds| bounds.read);
+            .filter(|bounds| bounds.last_listed_by != read)
+            .find_map(|bounds| bounds.first_read);
         seen_by.into_iter().chain([read]).collect()
     }
 
     /// Returns an order, or the operations to blame.
     fn order(&mut self) -> Result<Vec<u32>, Blame> {
-        if let Some(twice) = self.twice.take() {
-            return Err(twice);
+        if let Some(added_twice) = self.added_twice.take() {
+            return Err(added_twice);
         }
 
         let mut steps = self.steps()?;
@@ -324,6 +352,8 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             for step in stage {
                 if step.until.time < not_before.time {
                     let mut blame = vec![not_before.operation, step.until.operation];
+                    // The two steps must be in this order because of what the earlier step's group
+                    // saw. So blame a read of that group too.
                     let between = self
                         .reads
                         .iter()
@@ -338,43 +368,49 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
 
                 let time = not_before.time.max(step.from.time);
                 if let Some(element) = step.element {
-                    self.elements[element as usize].since = Some(time);
+                    self.elements[element as usize].present_since = Some(time);
                 }
-                order.push(Turn::Step.place(time, step.operation));
+                order.push(TieBreak::Step.at(time, step.operation));
             }
         }
         Ok(())
     }
 
-    /// Places the operations that only see whether one element is present.
+    /// Places the operations that only see whether one element is present: the tests, and the adds
+    /// after the first. A test that missed the element goes at its invocation. The others go at
+    /// their invocation or at the element's appearance, whichever is later.
     fn place_observers(&self, order: &mut Vec<TimedOp>) {
         for (operation, interval) in (0..).zip(self.intervals) {
-            let Some(element) = self.elements.get(self.about[operation as usize] as usize) else {
+            // `NONE` is out of range, so this skips the operations without an element.
+            let Some(element) = self
+                .elements
+                .get(self.element_of[operation as usize] as usize)
+            else {
                 continue;
             };
 
             if let Operation::Contains { present: false, .. } = interval.operation {
-                order.push(Turn::SeesAbsent.place(interval.from(), operation));
-            } else if let Some(since) = element.since
+                order.push(TieBreak::SeesAbsent.at(interval.from(), operation));
+            } else if let Some(since) = element.present_since
                 && interval.completed.is_some()
                 && element.first_add() != Some(operation)
             {
-                order.push(Turn::SeesPresent.place(since.max(interval.from()), operation));
+                order.push(TieBreak::SeesPresent.at(since.max(interval.from()), operation));
             }
         }
     }
 
-    /// Returns the steps that must be ordered: the reads, and the adds that make an element a
-    /// member.
+    /// Returns the steps that must be ordered: the reads, and the add that inserts each element.
+    /// Fails if an element was present but has no such add, or if its bounds leave no moment.
     fn steps(&self) -> Result<Vec<OrderStep>, Blame> {
         let mut steps = Vec::with_capacity(self.elements.len() + self.reads.len());
-        for (place, element) in (0..).zip(&self.elements) {
+        for (index, element) in (0..).zip(&self.elements) {
             if !element.is_required() {
                 continue;
             }
 
-            let proof = element.read.unwrap_or(element.until.operation);
-            let add = element.first_add().ok_or_else(|| vec![proof])?;
+            let found_by = element.first_read.unwrap_or(element.until.operation);
+            let add = element.first_add().ok_or_else(|| vec![found_by])?;
             let from = element.not_before.max(self.invocation(add));
             if element.until.time < from.time {
                 return Err(vec![from.operation, element.until.operation]);
@@ -384,7 +420,7 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
                 from,
                 until: element.until,
                 operation: add,
-                element: Some(place),
+                element: Some(index),
             });
         }
 
@@ -399,22 +435,25 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
     }
 }
 
-/// The order of operations that take effect at the same time.
+/// The order of operations that take effect at the same time. An add must come after the tests that
+/// missed its element, and before the operations that found it.
 #[derive(Clone, Copy)]
-enum Turn {
+enum TieBreak {
     SeesAbsent,
     Step,
     SeesPresent,
 }
 
-impl Turn {
-    /// Returns the operation with its time on a finer scale, which has room for the turns.
-    fn place(self, time: Time, operation: u32) -> TimedOp {
+impl TieBreak {
+    /// Returns the operation with a time that sorts by `time` first, and by this variant second.
+    /// The variant takes the two lowest bits.
+    fn at(self, time: Time, operation: u32) -> TimedOp {
         TimedOp::new(4 * time + self as Time, operation)
     }
 }
 
-/// A read, or the add that makes an element a member.
+/// A read, or the add that inserts an element. The step must take effect between `from` and
+/// `until`.
 struct OrderStep {
     group: u32,
     from: TimedOp,

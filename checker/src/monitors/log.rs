@@ -2,18 +2,26 @@
 //! linearizability for one kind of object, without trying all orders. The checker of
 //! linearizability tries it before a search.
 //!
-//! The longest read determines how the list begins. Every other read must be a prefix of it. An
-//! append that returned its position determines the entry there. The monitor must still decide
-//! which append made each of the other entries, and when.
+//! An *entry* is a position in the list, with its value. The longest read shows the first entries,
+//! and every other read must be a prefix of it. An append that returned its position shows one more
+//! entry. These are the *known* entries (`known_entries`). Values may repeat, so the monitor must
+//! still decide which append wrote each entry, and when.
 //!
-//! Entries are made as late as possible: when an append ends without an entry, or when a read ends
-//! that saw more entries than exist. Among the running appends that could make an entry, the one
-//! that ends first makes it. An append with an unknown outcome is used only if there is no other.
-//! An append without a remaining entry comes after all known entries.
+//! `LogSweep` goes through the invocations and completions in order, and builds the linearization.
+//! To *make* the next entry is to put an append for it into that order. The sweep is greedy:
 //!
-//! No valid order has fewer entries at any time, and this choice of appends leaves the most room
-//! for later ones. So the history is invalid if a read begins after more entries than it saw, or if
-//! an entry is needed before an append for it has begun.
+//! 1. It makes entries as late as possible, which is when a completion forces it to. A read that
+//!    ends forces all entries that it saw. An append that ends must be in the order by then, so it
+//!    forces the entries up to one that it can make.
+//! 2. Among the running appends that could make an entry, it takes the one that ends first. The
+//!    others can wait longer, so this leaves the most choice for later entries. An append with an
+//!    unknown outcome never ends, and is taken last.
+//! 3. If an append ends, and no known entry is left for it, its value lies behind all known
+//!    entries. No read has seen that value.
+//!
+//! By rule 1, the list is at all times as short as it can be in any valid order. So the history is
+//! invalid if a read begins when the list is already longer than its result. By rule 2, it is also
+//! invalid if an entry is forced while no append for it is running.
 //!
 //! This history is invalid. The first read forces both entries, and a later one sees only one:
 //!
@@ -52,6 +60,7 @@ pub enum Operation<L> {
 
 /// The approximate memory for each operation without its list, in bytes.
 const OP_BYTES: usize = 320;
+/// The approximate memory for each entry of the longest read, in bytes.
 const ENTRY_BYTES: usize = 48;
 
 /// Decides the history of one list, in O(n log n) plus the total length of all reads.
@@ -63,67 +72,67 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
-    let completed = (0..).zip(intervals).filter_map(|(operation, interval)| {
-        let list = interval.operation.seen()?;
+    let completed_reads = (0..).zip(intervals).filter_map(|(operation, interval)| {
+        let list = interval.operation.returned_list()?;
         interval.completed.map(|_| (operation, list))
     });
-    let longest = completed.clone().max_by_key(|(_, list)| list.len());
-    // `by` is the read that returned the longest list, or `NONE` if no read completed.
-    let (by, list) = longest.unwrap_or((NONE, &[]));
+    let longest = completed_reads.clone().max_by_key(|(_, list)| list.len());
+    let (longest_read, longest_list) = longest.unwrap_or((NONE, &[]));
 
-    let bytes = OP_BYTES * intervals.len() + ENTRY_BYTES * list.len();
+    let bytes = OP_BYTES * intervals.len() + ENTRY_BYTES * longest_list.len();
     if !limiter.reserve(bytes) {
         return None;
     }
 
-    for (read, seen) in completed {
+    for (read, list) in completed_reads {
         // The memory was reserved above, so report none here.
         check_limit(limiter, 0).ok()?;
-        if !list.starts_with(seen) {
-            return Some(Decision::refuted(vec![read, by]));
+        if !longest_list.starts_with(list) {
+            return Some(Decision::refuted(vec![read, longest_read]));
         }
     }
 
-    let mut found = find_order(intervals, list, limiter);
+    let mut found = find_order(intervals, longest_list, limiter);
     if let Err(Failure::Refuted(blame)) = &mut found {
         // The order of the entries rests on the longest read.
-        blame.push(by);
+        blame.push(longest_read);
+        // `NONE` stands for an operation that does not exist, as when no read has completed.
         blame.retain(|&it| it != NONE);
     }
     to_decision(found)
 }
 
 /// Finds an order of operations whose reads are all prefixes of `list`. If there is none, the error
-/// has the operations to blame.
+/// has the operations to blame. The monitor of counters uses this too.
 pub(super) fn find_order<L: AsRef<[u32]>>(
     intervals: &[Interval<Operation<L>>],
     list: &[u32],
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     let mut sweep = LogSweep::new(intervals, list)?;
-    // `end` is either end of an interval: an invocation or a completion.
-    for end in endpoints(intervals) {
+    for event in endpoints(intervals) {
         check_limit(limiter, 0)?;
-        let interval = &intervals[end.operation as usize];
-        let is_known = interval.completed.is_some();
+        let interval = &intervals[event.operation as usize];
+        let has_result = interval.completed.is_some();
         match &interval.operation {
-            Operation::AppendAt { index, .. } if is_known && end.completes => {
-                sweep.extend_to(index + 1, end.operation)
+            Operation::AppendAt { index, .. } if has_result && event.completes => {
+                sweep.extend_to(index + 1, event.operation)
             }
             // The append's entry is known already, so it need not wait among the running appends.
-            Operation::AppendAt { .. } if is_known => continue,
+            Operation::AppendAt { .. } if has_result => continue,
+            // Without a result, an `AppendAt` has no position, and is a plain append.
             Operation::Append(value) | Operation::AppendAt { value, .. } => {
-                sweep.append(end, *value)
+                sweep.visit_append(event, *value)
             }
-            Operation::Read(_) if !is_known => continue,
-            Operation::Read(seen) => sweep.read(end, seen.as_ref().len()),
+            Operation::Read(_) if !has_result => continue,
+            Operation::Read(returned) => sweep.visit_read(event, returned.as_ref().len()),
         }?;
     }
     Ok(sweep.order)
 }
 
 impl<L: AsRef<[u32]>> Operation<L> {
-    fn seen(&self) -> Option<&[u32]> {
+    fn returned_list(&self) -> Option<&[u32]> {
         match self {
             Operation::Append(_) | Operation::AppendAt { .. } => None,
             Operation::Read(list) => Some(list.as_ref()),
@@ -131,15 +140,15 @@ impl<L: AsRef<[u32]>> Operation<L> {
     }
 }
 
-/// The running appends that have no entry yet, with the next to end on top.
-type OpenAppends = BinaryHeap<Reverse<(Time, u32)>>;
+/// Appends that have begun, each with the time of its completion. The first to end is on top.
+type RunningAppends = BinaryHeap<Reverse<(Time, u32)>>;
 
 /// Appends of the same value that did not return a position.
 #[derive(Default)]
 struct EqualAppends {
-    open: OpenAppends,
-    /// The entries with this value that are still to be made.
-    entries: VecDeque<usize>,
+    running: RunningAppends,
+    /// The positions of the entries with this value that are still to be made.
+    positions: VecDeque<usize>,
 }
 
 /// The facts that are known about an entry.
@@ -149,7 +158,7 @@ enum KnownEntry {
     By(u32),
     /// The entry has this value.
     Is(u32),
-    /// The entry exists, but its value is unknown.
+    /// No read has seen the entry, but it exists, because an append returned a later position.
     Any,
 }
 
@@ -188,20 +197,25 @@ fn known_entries<L>(
 struct LogSweep<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     entries: Vec<KnownEntry>,
-    /// The number of entries so far.
+    /// The number of entries that are made so far.
     made: usize,
-    /// True if an append came after all known entries.
-    is_past: bool,
+    /// True once an append lies behind all known entries (rule 3). The list is then longer than the
+    /// result of any read.
+    is_beyond_known: bool,
     /// For each value, its running appends and its remaining entries.
-    same: FxHashMap<u32, EqualAppends>,
-    /// All running appends, if there are entries with unknown values.
-    open: Option<OpenAppends>,
-    /// The reads that wait for more entries, by the number of entries that they saw.
-    reads: FxHashMap<usize, Vec<u32>>,
-    done: Vec<bool>,
+    by_value: FxHashMap<u32, EqualAppends>,
+    /// The running appends of all values, which can make a `KnownEntry::Any`. `None` if there is no
+    /// such entry.
+    all_running: Option<RunningAppends>,
+    /// The reads that wait for more entries, by the length of their result.
+    waiting_reads: FxHashMap<usize, Vec<u32>>,
+    /// For each operation, true if it is in `order`.
+    is_ordered: Vec<bool>,
+    /// The linearization so far.
     order: Vec<u32>,
-    /// The last operation that forced an entry.
-    moved_by: u32,
+    /// The last operation whose completion made the list grow. It shares the blame for a read that
+    /// is too short.
+    last_forced_by: u32,
 }
 
 impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
@@ -210,143 +224,155 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
     fn new(intervals: &'a [Interval<Operation<L>>], list: &[u32]) -> Result<Self, Blame> {
         let entries = known_entries(intervals, list)?;
 
-        let mut same: FxHashMap<u32, EqualAppends> = FxHashMap::default();
-        for (number, entry) in entries.iter().enumerate() {
+        let mut by_value: FxHashMap<u32, EqualAppends> = FxHashMap::default();
+        for (position, entry) in entries.iter().enumerate() {
             if let KnownEntry::Is(value) = entry {
-                same.entry(*value).or_default().entries.push_back(number);
+                by_value
+                    .entry(*value)
+                    .or_default()
+                    .positions
+                    .push_back(position);
             }
         }
-        let mut open = None;
-        if entries.iter().any(|entry| matches!(entry, KnownEntry::Any)) {
-            open = Some(OpenAppends::new());
-        }
+        let has_unseen_entry = entries.iter().any(|entry| matches!(entry, KnownEntry::Any));
 
         Ok(LogSweep {
             intervals,
-            open,
+            all_running: has_unseen_entry.then(RunningAppends::new),
             entries,
             made: 0,
-            is_past: false,
-            same,
-            reads: FxHashMap::default(),
-            done: vec![false; intervals.len()],
+            is_beyond_known: false,
+            by_value,
+            waiting_reads: FxHashMap::default(),
+            is_ordered: vec![false; intervals.len()],
             order: Vec::with_capacity(intervals.len()),
-            moved_by: NONE,
+            last_forced_by: NONE,
         })
     }
 
-    fn append(&mut self, end: Endpoint, value: u32) -> Result<(), Blame> {
-        let append = end.operation;
-        if !end.completes {
-            let open = Reverse((self.intervals[append as usize].until(), append));
-            self.same.entry(value).or_default().open.push(open);
-            if let Some(all) = &mut self.open {
-                all.push(open);
+    /// Handles the invocation or the completion of an append that did not return a position.
+    fn visit_append(&mut self, event: Endpoint, value: u32) -> Result<(), Blame> {
+        let append = event.operation;
+        if !event.completes {
+            let begun = Reverse((self.intervals[append as usize].until(), append));
+            self.by_value.entry(value).or_default().running.push(begun);
+            if let Some(all) = &mut self.all_running {
+                all.push(begun);
             }
             return Ok(());
         }
 
-        // The append ends, so it must make an entry now, or come after all known entries.
-        while !self.done[append as usize] {
-            let next = self.same.get(&value).and_then(|same| same.entries.front());
-            match next.copied().or_else(|| self.next_of_any()) {
-                Some(entry) => self.extend_to(entry + 1, append)?,
+        // The append ends, so make the entries up to the next one that it can make. Another append
+        // that ends at the same time may get that entry. Then try the next.
+        while !self.is_ordered[append as usize] {
+            let with_value = self
+                .by_value
+                .get(&value)
+                .and_then(|it| it.positions.front());
+            match with_value.copied().or_else(|| self.next_of_any()) {
+                Some(position) => self.extend_to(position + 1, append)?,
+                // Rule 3: the append comes after all known entries.
                 None => {
                     self.extend_to(self.entries.len(), append)?;
-                    self.is_past = true;
-                    self.moved_by = append;
-                    self.emit(append);
+                    self.is_beyond_known = true;
+                    self.last_forced_by = append;
+                    self.add_to_order(append);
                 }
             }
         }
         Ok(())
     }
 
-    /// Returns the next entry with an unknown value.
+    /// Returns the position of the next entry with an unknown value.
     fn next_of_any(&self) -> Option<usize> {
-        self.open.as_ref()?;
+        // Skip the scan if the list has no such entry at all.
+        self.all_running.as_ref()?;
         let mut left = self.entries[self.made..].iter();
         let next = left.position(|entry| matches!(entry, KnownEntry::Any))?;
         Some(self.made + next)
     }
 
-    fn read(&mut self, end: Endpoint, seen: usize) -> Result<(), Blame> {
-        let read = end.operation;
-        if end.completes {
-            return self.extend_to(seen, read);
+    /// Handles the invocation or the completion of a read that returned `length` entries.
+    fn visit_read(&mut self, event: Endpoint, length: usize) -> Result<(), Blame> {
+        let read = event.operation;
+        if event.completes {
+            return self.extend_to(length, read);
         }
         // The read began after the list had outgrown its result.
-        if seen < self.made || self.is_past {
-            return Err(vec![read, self.moved_by]);
+        if length < self.made || self.is_beyond_known {
+            return Err(vec![read, self.last_forced_by]);
         }
 
-        if seen == self.made {
-            self.emit(read);
+        if length == self.made {
+            self.add_to_order(read);
         } else {
-            self.reads.entry(seen).or_default().push(read);
+            self.waiting_reads.entry(length).or_default().push(read);
         }
         Ok(())
     }
 
-    /// Makes entries until there are `entries`. `ends` is the operation whose completion forces
-    /// them.
-    fn extend_to(&mut self, entries: usize, ends: u32) -> Result<(), Blame> {
-        while self.made < entries {
-            self.moved_by = ends;
-            let append = self.next_append(ends)?;
-            self.emit(append);
+    /// Makes entries until the list has this length. Each entry is followed by the reads that wait
+    /// for it. `forced_by` is the operation whose completion forces the entries.
+    fn extend_to(&mut self, length: usize, forced_by: u32) -> Result<(), Blame> {
+        while self.made < length {
+            self.last_forced_by = forced_by;
+            let append = self.next_append(forced_by)?;
+            self.add_to_order(append);
             self.made += 1;
-            for read in self.reads.remove(&self.made).unwrap_or_default() {
-                self.emit(read);
+            for read in self.waiting_reads.remove(&self.made).unwrap_or_default() {
+                self.add_to_order(read);
             }
         }
         Ok(())
     }
 
-    /// Chooses the append that makes the next entry.
-    fn next_append(&mut self, ends: u32) -> Result<u32, Blame> {
-        let (open, value) = match self.entries[self.made] {
+    /// Chooses the append that makes the next entry (rule 2). Fails if no such append is running.
+    fn next_append(&mut self, forced_by: u32) -> Result<u32, Blame> {
+        let (running, value) = match self.entries[self.made] {
             KnownEntry::By(append) => {
-                let end = &self.intervals[ends as usize];
-                let has_begun = self.intervals[append as usize].from() <= end.until();
+                let now = self.intervals[forced_by as usize].until();
+                let has_begun = self.intervals[append as usize].from() <= now;
                 if !has_begun {
-                    return Err(vec![ends, append]);
+                    return Err(vec![forced_by, append]);
                 }
                 return Ok(append);
             }
             KnownEntry::Is(value) => {
-                let same = self.same.entry(value).or_default();
-                same.entries.pop_front();
-                (Some(&mut same.open), Some(value))
+                let equal = self.by_value.entry(value).or_default();
+                equal.positions.pop_front();
+                (Some(&mut equal.running), Some(value))
             }
-            KnownEntry::Any => (self.open.as_mut(), None),
+            KnownEntry::Any => (self.all_running.as_mut(), None),
         };
 
-        // A heap may still hold appends that are in the order already.
-        let open = open.into_iter();
-        let mut open = open.flat_map(|open| std::iter::from_fn(|| open.pop()));
-        match open.find(|Reverse((_, append))| !self.done[*append as usize]) {
+        // An append may enter the order without leaving all its heaps, so skip those that have.
+        let heap = running.into_iter();
+        let mut by_completion = heap.flat_map(|heap| std::iter::from_fn(|| heap.pop()));
+        match by_completion.find(|Reverse((_, append))| !self.is_ordered[*append as usize]) {
             Some(Reverse((_, append))) => Ok(append),
-            None => Err(vec![ends, self.first_unused(value)]),
+            None => Err(vec![forced_by, self.first_unused(value)]),
         }
     }
 
-    /// Returns the first unused append of this value, or of any value. The result only completes
-    /// the blame, for which appends without a position are enough.
+    /// Finds the append that came too late for a forced entry: the first that is not in the order,
+    /// and has this value, or any value for `None`. Returns `NONE` if there is none.
+    ///
+    /// The verdict does not depend on this. The result only adds to the blame, which need not be
+    /// complete, so an `AppendAt` with unknown outcome is ignored.
     fn first_unused(&self, value: Option<u32>) -> u32 {
         let appends = (0..).zip(self.intervals).filter(|&(append, interval)| {
             let can_make_it = match interval.operation {
                 Operation::Append(it) => value.is_none_or(|value| value == it),
                 Operation::AppendAt { .. } | Operation::Read(_) => false,
             };
-            can_make_it && !self.done[append as usize]
+            can_make_it && !self.is_ordered[append as usize]
         });
         let first = appends.min_by_key(|(_, interval)| interval.invoked);
         first.map_or(NONE, |(append, _)| append)
     }
 
-    fn emit(&mut self, operation: u32) {
-        self.done[operation as usize] = true;
+    fn add_to_order(&mut self, operation: u32) {
+        self.is_ordered[operation as usize] = true;
         self.order.push(operation);
     }
 }
@@ -398,12 +424,12 @@ mod tests {
         blames_what_has_no_order: false,
     };
 
-    const TELLING: MonitorCase<IndexedLog> = MonitorCase {
+    const INDEXED: MonitorCase<IndexedLog> = MonitorCase {
         decide: |intervals| Some(decide(intervals)),
         any: any_of_two,
         qualifies: |_| true,
         blames_what_has_no_order: false,
     };
 
-    tried!(CASE, REPETITIVE, TELLING; [0, 100]);
+    tried!(CASE, REPETITIVE, INDEXED; [0, 100]);
 }

@@ -1,10 +1,13 @@
 //! Decides the linearizability of a priority queue without trying all orders. This file assumes
 //! that values are distinct; `copies` reduces a history with a few equal values to that case.
 //!
-//! The value with the lowest priority never blocks another one. It can only be polled at a moment
-//! when the queue is otherwise empty, and choosing that moment does not affect the rest of the
-//! history. By induction, a history is valid exactly if each value has a moment during its poll at
-//! which no value of higher priority must be inside.
+//! A poll can return a value only while no value of higher priority is inside the queue. Such a
+//! value would *block* it. A moment is *free* for a value if none of higher priority must be
+//! inside.
+//!
+//! The value with the lowest priority blocks no other value. So it only needs a free moment during
+//! its own poll, and the other values can be decided as if it did not exist. By induction, a
+//! history is valid exactly if each value has a free moment during its poll.
 //!
 //! With the smallest value first, this history is invalid: 1 is inside during the whole poll.
 //!
@@ -17,18 +20,29 @@
 //! If the insert of 1 lasted until 6, the poll could come before it, and the history would be
 //! valid.
 //!
-//! A peek needs such a *free* moment too, between the insert and the poll of its value. The peek
-//! gets the last free moment in its interval. That may be before the end of the insert, so that the
-//! value enters earlier than it must. But no later moment of the peek was free, and the insert is
-//! taken to end no later than the peek. So values of higher priority already block all of the added
-//! time.
-//!
 //! `Contents` has a `Lifespan` for each value. The value is certainly inside from `put_until`, the
 //! latest time of its insert, to `take_from`, the earliest time of its poll. `take_until` is the
-//! latest time of the poll.
+//! latest time of the poll. `find_order` goes like this:
 //!
-//! A value *may stay* if no completed poll took it, but a poll of unknown outcome may have. Its
-//! `take_from` is then no earlier than the beginning of the first such poll.
+//! 1. Go through the values from the highest priority down. Give each poll its first free moment.
+//!    Then block the time in which the value must be inside, for all values of lower priority.
+//! 2. Find a moment for each poll that found the queue empty.
+//! 3. Find a moment for each value that a poll of unknown outcome may have taken.
+//! 4. `linearize` turns these moments into an order.
+//!
+//! # Peeks
+//!
+//! A peek needs a free moment too, between the insert and the poll of its value. It gets the last
+//! free moment in its interval. If that is before `put_until`, the value must enter earlier than
+//! step 1 assumes. But this blocks nothing new. `put_until` is never after the end of a peek, and
+//! no later moment of the peek was free. So values of higher priority block the added time already.
+//!
+//! # Polls of unknown outcome
+//!
+//! Such a poll is *pending*, and may have taken any one value. `container::decide` calls
+//! `find_order` with different guesses about that. If it lets pending polls take a value, that
+//! value *may stay*: it can remain inside, or leave once a pending poll has begun. Its `take_from`
+//! is no earlier than the beginning of the first pending poll.
 //!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
@@ -115,7 +129,7 @@ fn find_order(
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     let lifespans = &contents.values;
-    // The lowest rank is the highest priority.
+    // From here on, a value is its index in `lifespans`. The lowest rank is the highest priority.
     let by_rank = argsort(lifespans.len(), &|value| rank(&lifespans[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
 
@@ -152,22 +166,23 @@ fn time_completed_ops(
     };
     let mut times = vec![unseen; lifespans.len()];
     // The length of the prefix of `by_rank` that has a higher priority than the current value.
-    let mut higher = 0;
+    let mut higher_count = 0;
 
-    for (place, &value) in by_rank.iter().enumerate() {
+    for (position, &value) in by_rank.iter().enumerate() {
         check_limit(limiter, OP_BYTES * lifespans.len())?;
         let lifespan = &lifespans[value];
 
-        // Equal values do not block each other, so they close their moments together.
-        if rank(lifespan) != rank(&lifespans[by_rank[higher]]) {
-            for &blocker in &by_rank[higher..place] {
-                free.close(&lifespans[blocker]);
+        // Values of equal priority do not block each other. So a group of them begins to block only
+        // when the first value of a lower priority comes.
+        if rank(lifespan) != rank(&lifespans[by_rank[higher_count]]) {
+            for &blocker in &by_rank[higher_count..position] {
+                free.block(&lifespans[blocker]);
             }
-            higher = place;
+            higher_count = position;
         }
 
         let ValueTimes { poll, peeks } = &mut times[value];
-        let blockers = &by_rank[..higher];
+        let blockers = &by_rank[..higher_count];
         // A value that may stay counts as taken too, but `time_pending_polls` chooses its moment.
         let has_definite_poll = lifespan.is_taken() && !lifespan.may_stay();
         if has_definite_poll {
@@ -190,8 +205,9 @@ fn time_completed_ops(
     Ok(times)
 }
 
-/// Blames a value, and values of `higher` priority that together are inside `during` the whole of
-/// an operation on it.
+/// Returns the operations that refute the history, if a poll or a peek of `value` has no free
+/// moment `during` its interval. These are the operations on `value`, and on a few values of
+/// `higher` priority that together block the whole interval.
 fn blame_blockers(
     contents: &Contents,
     value: usize,
@@ -216,6 +232,8 @@ fn time_pending_polls(
     empty_polls: &[TimedOp],
     times: &mut [ValueTimes],
 ) {
+    // The moments that the current value must not block. The loop goes from the lowest priority up,
+    // so it has added the moments of all lower values.
     let mut blockable: BTreeSet<Time> = empty_polls.iter().map(|poll| poll.time).collect();
     for &value in by_rank.iter().rev() {
         let ValueTimes { poll, peeks } = &mut times[value];
@@ -244,17 +262,20 @@ fn busy_span(value: usize, lifespan: &Lifespan) -> BusySpan {
     inside
 }
 
-/// The moments at which none of the values so far must be inside. Values that may stay can be gone
-/// if enough polls of unknown outcome have begun.
+/// The moments that are free of all values that `block` was called for. A value that may stay
+/// blocks a moment only if there are too few pending polls to remove all such values by then.
 ///
 /// Not every moment is listed. A blocked time becomes free only when a value can first be taken, or
 /// when a poll of unknown outcome begins. So if an operation has a free moment, then one of those
 /// times, or the operation's own beginning, is free too.
 struct FreeMoments {
     moments: Vec<Time>,
-    /// For each moment, the number of values that must have left by then, minus the polls that
-    /// could have taken them. A moment is free unless this is positive, and it is far above zero if
-    /// a value is certainly inside.
+    /// A count for each of `moments`, which is free unless its count is positive. The count is the
+    /// sum of:
+    ///
+    /// - a huge number for each value that is certainly inside;
+    /// - 1 for each value that may stay and has entered, because it needs a pending poll to leave;
+    /// - -1 for each pending poll that has begun.
     excess: CountTree,
 }
 
@@ -278,6 +299,7 @@ impl FreeMoments {
         free
     }
 
+    /// Returns the first free moment at or after `from`, or `NEVER`.
     fn next_free(&self, from: Time) -> Time {
         let begin = self.moments.partition_point(|moment| *moment < from);
         let free = self.excess.first_free(begin, self.moments.len());
@@ -290,8 +312,8 @@ impl FreeMoments {
         Some(self.moments[self.excess.last_free(begin, end)?])
     }
 
-    /// Closes the moments at which a value must be inside.
-    fn close(&mut self, lifespan: &Lifespan) {
+    /// Blocks the moments at which a value must be inside.
+    fn block(&mut self, lifespan: &Lifespan) {
         /// A count that exceeds the number of operations, so that no polls can offset it.
         const MANY: i64 = 1 << 32;
         // A value that may stay uses up one poll of unknown outcome at every later moment.
@@ -301,6 +323,7 @@ impl FreeMoments {
         self.add(lifespan.put_until + 1, lifespan.take_from, MANY);
     }
 
+    /// Adds `by` to the counts of the moments in `from..before`.
     fn add(&mut self, from: Time, before: Time, by: i64) {
         let begin = self.moments.partition_point(|moment| *moment < from);
         let end = self.moments.partition_point(|moment| *moment < before);

@@ -23,7 +23,7 @@
 //!
 //! Peeks go beyond the paper. All peeks of a value and its dequeue happen while it is in front. If
 //! one of them ends before another one begins, the value is in front all the time between, and no
-//! other value can be.
+//! other value can be. Such a span of time is *tight*.
 //!
 //! `find_order` has three steps:
 //!
@@ -89,18 +89,20 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
         order: Vec::new(),
     };
 
-    // The moments at which the queue is empty cut the history into independent parts.
+    // The moments at which the queue is empty cut the history into independent parts. Each cut has
+    // the operations that found the queue empty at its moment.
     let cuts: Vec<&[TimedOp]> = moments
         .chunk_by(|one, other| one.time == other.time)
         .collect();
     let parts = split_values(&contents.values, &cuts);
 
-    let mut since = 0;
+    let mut last_cut = 0;
     for (index, values) in parts.iter().enumerate() {
-        builder.arrange(values, since, index == cuts.len(), limiter)?;
+        let is_last = index == cuts.len();
+        builder.arrange(values, last_cut, is_last, limiter)?;
         for empty_read in cuts.get(index).copied().unwrap_or_default() {
             builder.order.push(empty_read.operation);
-            since = empty_read.time;
+            last_cut = empty_read.time;
         }
     }
     Ok(builder.order)
@@ -108,8 +110,8 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
 
 /// Groups the values by the cut that they precede, with a last group after all cuts.
 ///
-/// At a cut, no value must be inside. So a value can either be dequeued by then, or be enqueued
-/// afterwards, and it goes before the first cut by which it can be dequeued.
+/// A cut is at a moment when no value has to be inside. So each value can either be dequeued by
+/// then, or be enqueued afterwards. A value goes before the first cut by which it can be dequeued.
 ///
 /// A value that may stay goes as late as possible instead, because more dequeues of unknown outcome
 /// have begun by then. Its limit is the first cut after its enqueue has ended: it has certainly
@@ -169,7 +171,8 @@ impl FrontTime {
         }
     }
 
-    /// Moves both ends out of the `tight` spans, which are disjoint and sorted.
+    /// Moves both ends out of the `tight` spans of other values, which are disjoint and sorted. For
+    /// example, 4..20 becomes 12..20 if another value is in front during 3..11.
     fn avoid(&mut self, tight: &[TightSpan]) {
         if let Some(other) = span_around(tight, self.time.from) {
             self.time.from = other.time.until + 1;
@@ -233,6 +236,7 @@ fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
 /// Builds the order of operations, one independent part at a time.
 struct OrderBuilder<'a> {
     contents: &'a Contents,
+    /// The time in front of each value.
     fronts: Vec<FrontTime>,
     /// The number of dequeues of unknown outcome that the order uses.
     pending_used: usize,
@@ -240,7 +244,7 @@ struct OrderBuilder<'a> {
 }
 
 impl OrderBuilder<'_> {
-    /// Appends the operations on some values, all of them after `since`.
+    /// Appends the operations on the values of one part, all of them from the time `since` on.
     ///
     /// Enqueues follow the order of the values, and so do the other operations. Each happens as
     /// early as possible. This respects all intervals, because otherwise two values would have to
@@ -254,8 +258,8 @@ impl OrderBuilder<'_> {
     ) -> Result<(), Failure> {
         let contents = self.contents;
         let values = self.sort_part(part, limiter)?;
-        // Before a cut, all values must leave. In the last part, those at the back may stay. This
-        // is a position in `values`.
+        // The position in `values` from which on values may remain in the queue. Before a cut, all
+        // must leave.
         let first_to_stay = if is_last {
             self.last_in_front(&values)
         } else {
@@ -263,37 +267,38 @@ impl OrderBuilder<'_> {
         };
 
         let mut enqueues = Timeline::new(since, values.len());
-        // `reads` has the operations at the front: peeks and dequeues.
-        let mut reads = Timeline::new(since, values.len());
-        for (place, value) in values.into_iter().enumerate() {
+        // The peeks and the dequeues.
+        let mut front_ops = Timeline::new(since, values.len());
+        for (position, value) in values.into_iter().enumerate() {
             let lifespan = &contents.values[value];
             enqueues.push(lifespan.put_from, lifespan.put);
             // A value cannot be seen before it was enqueued.
-            reads.now = reads.now.max(enqueues.now);
+            front_ops.now = front_ops.now.max(enqueues.now);
             for peek in contents.peeks_of(lifespan) {
-                reads.push(peek.from, peek.operation);
+                front_ops.push(peek.from, peek.operation);
             }
 
             if lifespan.may_stay() {
-                if place < first_to_stay {
+                if position < first_to_stay {
                     // Use the next dequeue of unknown outcome. There may be none, or it may have
                     // begun too late. `container::decide` checks the order for that, and tries
                     // another way.
                     let take = contents.pending_take(self.pending_used);
                     self.pending_used += 1;
-                    reads.push(take.time, take.operation);
+                    front_ops.push(take.time, take.operation);
                 }
             } else if lifespan.is_taken() {
-                reads.push(lifespan.take_from, lifespan.take);
+                front_ops.push(lifespan.take_from, lifespan.take);
             }
         }
 
-        self.append_merged(enqueues, reads);
+        self.append_merged(enqueues, front_ops);
         Ok(())
     }
 
-    /// Returns the position of the last value that must come to the front. From there on, the
-    /// values that may stay do so.
+    /// Returns the position of the last value that must come to the front, because an operation saw
+    /// it there; 0 if there is none. All values before it must leave to let it through. From there
+    /// on, the values that may stay do so.
     fn last_in_front(&self, values: &[usize]) -> usize {
         let last = values.iter().rposition(|&value| {
             let lifespan = &self.contents.values[value];
@@ -303,13 +308,13 @@ impl OrderBuilder<'_> {
     }
 
     /// Appends both timelines in the order of time. At the same time, enqueues come first.
-    fn append_merged(&mut self, enqueues: Timeline, reads: Timeline) {
+    fn append_merged(&mut self, enqueues: Timeline, front_ops: Timeline) {
         let mut enqueues = enqueues.ops.into_iter().peekable();
-        for read in reads.ops {
-            while let Some(enqueue) = enqueues.next_if(|enqueue| enqueue.time <= read.time) {
+        for front_op in front_ops.ops {
+            while let Some(enqueue) = enqueues.next_if(|enqueue| enqueue.time <= front_op.time) {
                 self.order.push(enqueue.operation);
             }
-            self.order.push(read.operation);
+            self.order.push(front_op.operation);
         }
         self.order.extend(enqueues.map(|enqueue| enqueue.operation));
     }
@@ -333,21 +338,23 @@ impl OrderBuilder<'_> {
         while order.len() < part.len() {
             check_limit(limiter, OP_BYTES * values.len())?;
             for relation in &mut relations {
-                relation.advance(&done, |place| {
-                    ready.mark_minimal(place, &values[part[place]])
+                relation.advance(&done, |position| {
+                    ready.mark_minimal(position, &values[part[position]])
                 });
             }
 
-            let Some(place) = ready.pop() else {
+            let Some(position) = ready.pop() else {
                 // No value is minimal in both relations: the first to be enqueued cannot be the
                 // first to leave.
                 let firsts = relations
                     .iter()
                     .filter_map(|relation| relation.first_to_end(&done));
-                return Err(self.blame_fronts(firsts.map(|place| part[place])).into());
+                return Err(self
+                    .blame_fronts(firsts.map(|position| part[position]))
+                    .into());
             };
-            done[place] = true;
-            order.push(part[place]);
+            done[position] = true;
+            order.push(part[position]);
         }
         Ok(order)
     }
@@ -383,7 +390,7 @@ impl Timeline {
 struct ReadyValues {
     /// The number of relations in which each value is minimal.
     minimal_in: Vec<u8>,
-    /// The values whose fate is certain.
+    /// The values whose fate is certain: they are known to leave, or known to remain.
     certain: Vec<usize>,
     /// The values that may stay, with the ends of their enqueues.
     may_stay: BinaryHeap<Reverse<(Time, usize)>>,
@@ -399,16 +406,16 @@ impl ReadyValues {
     }
 
     /// Records that a value has become minimal in one more relation.
-    fn mark_minimal(&mut self, place: usize, lifespan: &Lifespan) {
-        self.minimal_in[place] += 1;
-        if self.minimal_in[place] < 2 {
+    fn mark_minimal(&mut self, position: usize, lifespan: &Lifespan) {
+        self.minimal_in[position] += 1;
+        if self.minimal_in[position] < 2 {
             return;
         }
 
         if lifespan.may_stay() {
-            self.may_stay.push(Reverse((lifespan.put_until, place)));
+            self.may_stay.push(Reverse((lifespan.put_until, position)));
         } else {
-            self.certain.push(place);
+            self.certain.push(position);
         }
     }
 
@@ -417,14 +424,18 @@ impl ReadyValues {
     fn pop(&mut self) -> Option<usize> {
         self.certain
             .pop()
-            .or_else(|| self.may_stay.pop().map(|Reverse((_, place))| place))
+            .or_else(|| self.may_stay.pop().map(|Reverse((_, position))| position))
     }
 }
 
-/// Finds the minimal elements of an interval order, while other elements are removed.
+/// Finds the minimal elements of an interval order, while other elements are removed. A span is
+/// minimal if no remaining span ends before it begins. Here a value is its position in the part,
+/// and `done` marks the removed ones.
 struct MinimalSpans {
     spans: Vec<TimeSpan>,
+    /// The values, sorted by the beginnings of their spans.
     by_from: Vec<u32>,
+    /// The values, sorted by the ends of their spans.
     by_until: Vec<u32>,
     /// The length of the prefix of `by_from` that is minimal.
     begun: usize,

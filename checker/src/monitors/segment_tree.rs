@@ -1,12 +1,20 @@
 //! Segment trees: arrays in which an update or a query of a range takes O(log n). The fast checkers
 //! of stacks, priority queues and counters use them. A range `from..to` excludes its end.
 //!
+//! | tree | changes | finds |
+//! |---|---|---|
+//! | `MinTree` | one number | the minimum of a range, or a small number in it |
+//! | `CountTree` | all counts in a range | the first or last count in a range that is at most zero |
+//! | `MaxTree` | one number, or all before a position | the maximum of all |
+//!
 //! Node 1 is the root, the children of node `n` are `2n` and `2n + 1`, and the leaves begin at
 //! `width`.
 
 use std::ops::Range;
 
 use super::{NONE, Time};
+
+const ROOT: usize = 1;
 
 /// A segment tree that finds small numbers in a range.
 pub(super) struct MinTree {
@@ -65,7 +73,8 @@ impl MinTree {
         Some(node - self.width)
     }
 
-    /// Returns the first node that passes `test`, among the nodes that cover the range.
+    /// Splits the range into O(log n) whole subtrees, and returns the root of one that passes
+    /// `test`. They are tried from both ends inwards, so the result need not be the leftmost.
     fn any_node(
         &self,
         from: usize,
@@ -150,11 +159,11 @@ impl CountTree {
     }
 
     pub(super) fn first_free(&self, from: usize, to: usize) -> Option<usize> {
-        self.free_below::<false>(1, 0, self.width, 0, &(from..to))
+        self.free_below::<false>(ROOT, 0, self.width, 0, &(from..to))
     }
 
     pub(super) fn last_free(&self, from: usize, to: usize) -> Option<usize> {
-        self.free_below::<true>(1, 0, self.width, 0, &(from..to))
+        self.free_below::<true>(ROOT, 0, self.width, 0, &(from..to))
     }
 
     /// Finds the first or last free position of `range` below `node`. The node covers `begin..end`,
@@ -205,7 +214,8 @@ impl CountTree {
 ///
 /// A raise is stored at the first leaf that it does not cover. On the way up, each node adds the
 /// raises under its right child to the maximum of its left child. So at the root, every number has
-/// been raised by all raises to its right.
+/// been raised by all raises to its right. For the numbers 5, 1, 7, `raise_before(2, 4)` stores 4
+/// at the leaf of the 7. They then count as 9, 5, 7.
 pub(super) struct MaxTree {
     nodes: Vec<MaxNode>,
     width: usize,
@@ -237,7 +247,7 @@ impl MaxTree {
     }
 
     pub(super) fn highest(&self) -> (i128, u32) {
-        self.nodes[1].highest
+        self.nodes[ROOT].highest
     }
 
     pub(super) fn set(&mut self, place: usize, number: (i128, u32)) {

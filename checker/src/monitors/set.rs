@@ -1,10 +1,17 @@
 //! Monitors sets whose adds and removes report whether they changed anything.
 //!
 //! Elements are independent, so each is a single bit. A successful add flips it up, a successful
-//! remove flips it down, and all other operations only see it. The bit is flipped as late as
-//! possible: when an operation ends that needs it. Among the operations that can flip it, the one
-//! that ends first is used. An operation with an unknown outcome is used only if there is no other,
-//! because it can also take effect later.
+//! remove flips it down, and all other operations only see it.
+//!
+//! A sweep over the invocations and completions builds one order, by these rules:
+//!
+//! 1. The bit is flipped as late as possible: when an operation completes that has not taken
+//!    effect.
+//! 2. Among the running operations that can flip it, the one that completes first is used.
+//! 3. An operation with an unknown outcome is used only if there is no other, because it can also
+//!    take effect later.
+//!
+//! If no operation is left for a flip, the history is invalid.
 //!
 //! This history is invalid, because no remove lets the second add flip the bit again:
 //!
@@ -111,17 +118,17 @@ pub(crate) fn decide_within(
 ) -> Option<Decision> {
     let mut sweep = SetSweep::new(intervals, limiter)?;
 
-    for end in endpoints(intervals) {
+    for endpoint in endpoints(intervals) {
         check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
-        let operation = end.operation;
+        let operation = endpoint.operation;
         let element = sweep.element_of[operation as usize];
 
-        match sweep.roles[operation as usize] {
-            None => sweep.invoke_pending(element, operation),
-            Some(role) if !end.completes => sweep.invoke(element, operation, role),
-            Some(role) => {
-                if let Err(NoFlip) = sweep.complete(element, operation, role) {
-                    let mut blame = std::mem::take(&mut sweep.elements[element].reason);
+        match sweep.bit_ops[operation as usize] {
+            None => sweep.invoke_unknown(element, operation),
+            Some(bit_op) if !endpoint.completes => sweep.invoke(element, operation, bit_op),
+            Some(bit_op) => {
+                if let Err(NoFlip) = sweep.complete(element, operation, bit_op) {
+                    let mut blame = std::mem::take(&mut sweep.elements[element].evidence);
                     blame.push(operation);
                     return Some(Decision::refuted(blame));
                 }
@@ -141,7 +148,7 @@ struct SetSweep<'a> {
     /// For each operation, the index of its element in `elements`.
     element_of: Vec<usize>,
     /// The effect of each operation; `None` if its outcome is unknown.
-    roles: Vec<Option<BitOp>>,
+    bit_ops: Vec<Option<BitOp>>,
     /// True for each operation that is in the order.
     done: Vec<bool>,
     order: Vec<u32>,
@@ -151,97 +158,102 @@ struct SetSweep<'a> {
 #[derive(Default)]
 struct ElementBit {
     present: bool,
-    /// The operations that must flip the bit before they end, with the first to end on top.
+    /// The operations that must flip the bit before they end, as the time of their completion and
+    /// their number. The first to end is on top.
     flips: [BinaryHeap<Reverse<(u32, u32)>>; 2],
     /// The operations with an unknown outcome, which may flip the bit at any later time.
-    optional: [Vec<u32>; 2],
+    unknown_flips: [Vec<u32>; 2],
     /// The operations that must see the bit before they end.
-    sights: [Vec<u32>; 2],
-    /// The operations that explain the current state by themselves, for a counterexample: the flips
-    /// since the list was last trimmed, and the operations that forced them.
-    reason: Vec<u32>,
+    waiting_to_see: [Vec<u32>; 2],
+    /// The operations that a counterexample needs to explain the bit's current value. These are the
+    /// flips since the list was last trimmed, and the operations that forced them.
+    evidence: Vec<u32>,
 }
 
 impl<'a> SetSweep<'a> {
     /// Prepares the sweep. Returns `None` if the history is not supported, or a limit is reached.
     fn new(intervals: &'a [Interval<Operation>], limiter: &mut Limiter<'_>) -> Option<Self> {
-        let mut places = FxHashMap::default();
+        let mut indices = FxHashMap::default();
         let mut element_of = Vec::with_capacity(intervals.len());
-        let mut roles = Vec::with_capacity(intervals.len());
+        let mut bit_ops = Vec::with_capacity(intervals.len());
         for interval in intervals {
             check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
-            let next = places.len();
-            element_of.push(*places.entry(interval.operation.element()).or_insert(next));
-            roles.push(match interval.completed {
+            let next = indices.len();
+            element_of.push(*indices.entry(interval.operation.element()).or_insert(next));
+            bit_ops.push(match interval.completed {
                 Some(_) => Some(interval.operation.bit_op()?),
                 None => None,
             });
         }
 
         let mut elements = Vec::new();
-        elements.resize_with(places.len(), ElementBit::default);
+        elements.resize_with(indices.len(), ElementBit::default);
         Some(SetSweep {
             intervals,
             elements,
             element_of,
-            roles,
+            bit_ops,
             done: vec![false; intervals.len()],
             order: Vec::with_capacity(intervals.len()),
         })
     }
 
     /// Begins an operation with an unknown outcome.
-    fn invoke_pending(&mut self, element: usize, operation: u32) {
+    fn invoke_unknown(&mut self, element: usize, operation: u32) {
         if let Some(to) = self.intervals[operation as usize].operation.may_flip() {
-            self.elements[element].optional[usize::from(to)].push(operation);
+            self.elements[element].unknown_flips[usize::from(to)].push(operation);
         }
     }
 
-    fn invoke(&mut self, element: usize, operation: u32, role: BitOp) {
-        let this = &mut self.elements[element];
-        match role {
+    /// Begins an operation that will complete. One that only sees the bit takes effect at once if
+    /// the bit has the right value. Any other waits.
+    fn invoke(&mut self, element: usize, operation: u32, bit_op: BitOp) {
+        let bit = &mut self.elements[element];
+        match bit_op {
             BitOp::Flip(to) => {
                 let until = self.intervals[operation as usize].completed;
                 let until = until.unwrap_or(NONE);
-                this.flips[usize::from(to)].push(Reverse((until, operation)));
+                bit.flips[usize::from(to)].push(Reverse((until, operation)));
             }
-            BitOp::See(what) if what == this.present => {
+            BitOp::See(wanted) if wanted == bit.present => {
                 self.done[operation as usize] = true;
                 self.order.push(operation);
             }
-            BitOp::See(what) => this.sights[usize::from(what)].push(operation),
+            BitOp::See(wanted) => bit.waiting_to_see[usize::from(wanted)].push(operation),
         }
     }
 
     /// Flips the bit until the operation has taken effect.
-    fn complete(&mut self, element: usize, operation: u32, role: BitOp) -> Result<(), NoFlip> {
+    fn complete(&mut self, element: usize, operation: u32, bit_op: BitOp) -> Result<(), NoFlip> {
         let is_forced = !self.done[operation as usize];
         while !self.done[operation as usize] {
             self.flip(element)?;
         }
 
-        let this = &mut self.elements[element];
-        match role {
+        let bit = &mut self.elements[element];
+        match bit_op {
             // This operation forced a flip. A counterexample without it could leave that flip out.
-            BitOp::See(_) if is_forced => this.reason.push(operation),
+            BitOp::See(_) if is_forced => bit.evidence.push(operation),
             BitOp::See(_) => {}
-            // The flip is in `reason` already. Now that it has ended, it may explain the state by
+            // The flip is in `evidence` already. Now that it has ended, it may explain the state by
             // itself.
-            BitOp::Flip(_) => this.trim_reason(self.intervals),
+            BitOp::Flip(_) => bit.trim_evidence(self.intervals),
         }
         Ok(())
     }
 
     /// Flips the bit once, and appends the operations that were waiting to see it.
     fn flip(&mut self, element: usize) -> Result<(), NoFlip> {
-        let this = &mut self.elements[element];
-        let to = usize::from(!this.present);
-        let first = this.flips[to].pop().map(|Reverse((_, flip))| flip);
-        let flip = first.or_else(|| this.optional[to].pop()).ok_or(NoFlip)?;
+        let bit = &mut self.elements[element];
+        let to = usize::from(!bit.present);
+        let first = bit.flips[to].pop().map(|Reverse((_, flip))| flip);
+        let flip = first
+            .or_else(|| bit.unknown_flips[to].pop())
+            .ok_or(NoFlip)?;
 
-        this.present = !this.present;
-        this.reason.push(flip);
-        for operation in std::iter::once(flip).chain(this.sights[to].drain(..)) {
+        bit.present = !bit.present;
+        bit.evidence.push(flip);
+        for operation in std::iter::once(flip).chain(bit.waiting_to_see[to].drain(..)) {
             self.done[operation as usize] = true;
             self.order.push(operation);
         }
@@ -250,22 +262,23 @@ impl<'a> SetSweep<'a> {
 }
 
 impl ElementBit {
-    /// Shortens `reason` if no operation on the element is running. The last flip explains a
-    /// present element, and an absent one needs no explanation.
-    fn trim_reason(&mut self, intervals: &[Interval<Operation>]) {
-        let under_way = self.flips.iter().any(|flips| !flips.is_empty())
-            || self.sights.iter().any(|sights| !sights.is_empty());
-        if under_way {
+    /// Keeps counterexamples short. While no operation on the element waits to take effect, the
+    /// past matters only through the bit's value. A present element is then explained by the add
+    /// that last flipped it, and an absent one needs no explanation.
+    fn trim_evidence(&mut self, intervals: &[Interval<Operation>]) {
+        let has_waiting_operations = self.flips.iter().any(|flips| !flips.is_empty())
+            || self.waiting_to_see.iter().any(|list| !list.is_empty());
+        if has_waiting_operations {
             return;
         }
 
         let is_flip = |&&operation: &&u32| {
             let interval = &intervals[operation as usize];
-            let role = interval.operation.bit_op();
-            interval.completed.is_none() || matches!(role, Some(BitOp::Flip(_)))
+            let bit_op = interval.operation.bit_op();
+            interval.completed.is_none() || matches!(bit_op, Some(BitOp::Flip(_)))
         };
-        let last = if self.present {
-            self.reason.iter().rev().find(is_flip).copied()
+        let last_add = if self.present {
+            self.evidence.iter().rev().find(is_flip).copied()
         } else {
             None
         };
@@ -274,9 +287,9 @@ impl ElementBit {
         // a present element, so the operations that forced it must stay. An absent element is the
         // initial state, which needs no operation.
         let is_completed = |flip: u32| intervals[flip as usize].completed.is_some();
-        if last.is_none_or(is_completed) {
-            self.reason.clear();
-            self.reason.extend(last);
+        if last_add.is_none_or(is_completed) {
+            self.evidence.clear();
+            self.evidence.extend(last_add);
         }
     }
 }

@@ -1,4 +1,12 @@
-//! Histories of simulated objects, for tests and for the benchmark, which includes this file.
+//! Generates histories of simulated objects, to test the *monitors*: the algorithms that decide
+//! linearizability for one kind of object each. The benchmark includes this file too.
+//!
+//! `simulate` lets concurrent clients use one sequential object, a `SimObject`. Each operation
+//! takes effect at one instant between its invocation and its completion, so the history is
+//! linearizable. For an invalid history, the object is corrupted on the way.
+//!
+//! The rest of the file has one or more such objects for each monitor. Their `step` also serves as
+//! the specification in `brute_force`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Debug;
@@ -16,6 +24,7 @@ impl Random {
         (self.0 >> 20) % bound
     }
 
+    /// Returns true once in `count` calls on average, and never if `count` is 0.
     pub fn one_in(&mut self, count: u64) -> bool {
         count > 0 && self.below(count) == 0
     }
@@ -25,19 +34,29 @@ impl Random {
 pub trait SimObject: Clone + Default {
     type Operation: Clone + Debug;
 
-    /// Performs an operation. Returns whether its result was possible, which only matters if it is
-    /// known.
+    /// Performs an operation, which includes its result. Returns whether the object gives that
+    /// result. `is_known` is false for an operation without a completion, whose result is ignored.
     fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool;
 
     /// Generates a possible next operation with its result. `fresh` is a new value.
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation;
 
-    /// Corrupts the state. Returns false if the object holds too little for that to show.
+    /// Corrupts the state. Returns false if the object holds too little for later operations to be
+    /// sure to notice. `simulate` then tries again at the next operation.
     fn corrupt(&mut self) -> bool;
 }
 
-/// Simulates a history of clients that never pause. The object is corrupted after `wrong_at`
-/// operations.
+/// The progress of a simulated client. `number` is the position of its operation in the history.
+#[derive(Clone, Copy)]
+enum ClientState {
+    Idle,
+    Invoked { invoked: u32, number: usize },
+    TookEffect { number: usize },
+}
+
+/// Simulates a history in which each client invokes one operation after another. One operation in
+/// `unknown_one_in` gets no completion; 0 means that all get one. The object is corrupted after
+/// `wrong_at` operations.
 pub fn simulate<O: SimObject>(
     random: &mut Random,
     operations: usize,
@@ -46,39 +65,51 @@ pub fn simulate<O: SimObject>(
     mut wrong_at: Option<usize>,
 ) -> Vec<Interval<O::Operation>> {
     let mut object = O::default();
+    // An operation gets its entry at its invocation, and its content when it takes effect.
     let mut history: Vec<Option<Interval<O::Operation>>> = Vec::new();
-    // For each client: when its operation began, whether it has taken effect, and its number.
-    let mut open: Vec<Option<(u32, bool, usize)>> = vec![None; clients];
-    let (mut place, mut begun) = (0, 0);
-    while begun < operations || open.iter().any(Option::is_some) {
-        place += 1;
+    let mut states = vec![ClientState::Idle; clients];
+    let is_busy = |state: &ClientState| !matches!(state, ClientState::Idle);
+    let (mut now, mut begun) = (0, 0);
+
+    // At each instant, a random client advances to its next state.
+    while begun < operations || states.iter().any(is_busy) {
+        now += 1;
         let client = random.below(clients as u64) as usize;
-        open[client] = match open[client] {
-            None if begun < operations => {
+        states[client] = match states[client] {
+            ClientState::Idle if begun < operations => {
                 begun += 1;
                 history.push(None);
-                Some((place, false, begun - 1))
+                ClientState::Invoked {
+                    invoked: now,
+                    number: begun - 1,
+                }
             }
-            None => None,
-            Some((invoked, false, number)) => {
+            ClientState::Idle => ClientState::Idle,
+            ClientState::Invoked { invoked, number } => {
                 if wrong_at.is_some_and(|at| at <= number) && object.corrupt() {
                     wrong_at = None;
                 }
                 let operation = object.draw(random, number as u32);
-                object.step(&operation, true);
+                let is_known = true;
+                object.step(&operation, is_known);
                 history[number] = Some(Interval {
                     operation,
                     invoked,
                     completed: None,
                 });
+
                 // A client that gives up leaves its operation without a completion.
-                (!random.one_in(unknown_one_in)).then_some((invoked, true, number))
-            }
-            Some((_, true, number)) => {
-                if let Some(interval) = &mut history[number] {
-                    interval.completed = Some(place);
+                if random.one_in(unknown_one_in) {
+                    ClientState::Idle
+                } else {
+                    ClientState::TookEffect { number }
                 }
-                None
+            }
+            ClientState::TookEffect { number } => {
+                if let Some(interval) = &mut history[number] {
+                    interval.completed = Some(now);
+                }
+                ClientState::Idle
             }
         };
     }
@@ -157,7 +188,8 @@ impl SimObject for SimStack {
     }
 }
 
-/// A priority queue that returns the smallest element first.
+/// A priority queue that returns the smallest element first. Each entry is a value and the number
+/// of its copy, from 0, so that the set can hold equal values.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct PriorityQueue(BTreeSet<(u32, u32)>);
 
@@ -173,7 +205,6 @@ impl SimObject for PriorityQueue {
     fn step(&mut self, operation: &priority_queue::Operation, is_known: bool) -> bool {
         match *operation {
             priority_queue::Operation::Insert(value) => {
-                // Equal elements are kept separately.
                 let copies = self.0.range((value, 0)..=(value, u32::MAX)).count();
                 self.0.insert((value, copies as u32));
             }
@@ -203,7 +234,7 @@ impl SimObject for PriorityQueue {
     }
 }
 
-/// A container whose own operations include no peek.
+/// A container whose own operations include no peek. `Peeking` adds that operation.
 pub trait SimContainer: SimObject {
     /// Returns the value that leaves next.
     fn first(&self) -> Option<u32>;
@@ -318,16 +349,16 @@ impl SimObject for GrowingSet {
 
     /// Large sets are read less often.
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation {
-        let some = random.below(u64::from(fresh) + 1) as u32;
+        let maybe_added = random.below(u64::from(fresh) + 1) as u32;
         match random.below(4 + self.0.len() as u64 / 8) {
             0 => growing_set::Operation::Read(self.0.iter().rev().copied().collect()),
             1 => growing_set::Operation::Contains {
-                element: some,
-                present: self.0.contains(&some),
+                element: maybe_added,
+                present: self.0.contains(&maybe_added),
             },
             2 => growing_set::Operation::Add {
-                element: some,
-                added: random.one_in(2).then_some(!self.0.contains(&some)),
+                element: maybe_added,
+                added: random.one_in(2).then_some(!self.0.contains(&maybe_added)),
             },
             _ => growing_set::Operation::Add {
                 element: fresh,
@@ -462,8 +493,8 @@ impl SimObject for IndexedLog {
     }
 
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation {
-        // The number of entries in the `SimLog` inside the `RepetitiveLog`.
-        let index = self.0.0.0.len();
+        let IndexedLog(RepetitiveLog(SimLog(entries))) = self;
+        let index = entries.len();
         match self.0.draw(random, fresh) {
             log::Operation::Append(value) if random.one_in(2) => {
                 log::Operation::AppendAt { value, index }

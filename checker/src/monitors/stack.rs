@@ -23,13 +23,17 @@
 //!
 //! A peek sees the bottom value only while nothing is above it. So a value can be at the bottom
 //! only if each of its peeks has a moment at which no other value must be inside, and the rest is
-//! cut at these moments. A value that fails this test is tried again after another has been removed
-//! from the bottom. Both were candidates for the bottom, so their pushes overlap. In the worst
-//! case, a value's peeks are thus tested once for each push that overlaps its own.
+//! cut at these moments. A candidate that fails this test is tried again after another candidate
+//! has been removed from the bottom. The pushes of two candidates overlap. So at worst, a value's
+//! peeks are tested once for each push that overlaps its own.
 //!
 //! Each value has a `Lifespan`. Its push takes effect between `put_from` and `put_until`, and its
 //! pop between `take_from` and `take_until`. For a value that is never popped, the last two are
 //! `NEVER`. A failure *blames* a few operations that have no order by themselves.
+//!
+//! `find_order` is the loop of these steps. `StackValues` holds the remaining values, in a form
+//! that makes each step fast. In its methods, `from`, `to` and `last` are indices of values, not
+//! times.
 //!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
@@ -88,12 +92,11 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
                 continue;
             }
         };
-        let Some(last) = stack.last(from, to) else {
+        let Some(last) = stack.last_remaining_in(from, to) else {
             continue;
         };
 
-        // The task that is pushed last runs first.
-        // `first_free` finds a cut that no value forbids.
+        // `first_free` finds a cut that no value forbids. The task that is pushed last runs first.
         if let Some(cut) = stack.cuts.first_free(from, last) {
             tasks.push(StackTask::Arrange(cut + 1, last + 1));
             tasks.push(StackTask::Arrange(from, cut + 1));
@@ -143,13 +146,15 @@ enum StackTask {
 /// Segment trees answer the two questions of each step in O(log n):
 ///
 /// - `cuts` finds a cut in a range.
-/// - `unready` finds a candidate for the bottom. A candidate meets two conditions: its push begins
-///   early enough, and its pop ends late enough. A condition that is met stays met in all smaller
-///   parts. So `put_from` and `take_until` each find a value only once, and its entry then becomes
-///   `Time::MAX`.
+/// - `unmet_conditions` finds a candidate for the bottom. A candidate meets two conditions: its
+///   push begins before any push of its part ends, and its pop ends after all pops have begun. Both
+///   only get easier as the part shrinks, so a condition that is met stays met. The trees
+///   `put_from` and `negated_take_until` therefore report each value only once, and its entry then
+///   becomes `Time::MAX`.
 struct StackValues<'a> {
     contents: &'a Contents,
     lifespans: &'a [Lifespan],
+    /// The earliest time of each value's pop, in ascending order.
     take_from: Vec<Time>,
     /// For each value, the number of values that forbid the cut after it. These are popped later,
     /// but their pushes ended before its pop can begin.
@@ -158,18 +163,22 @@ struct StackValues<'a> {
     put_until: MinTree,
     /// The beginning of each value's push.
     put_from: MinTree,
-    /// The end of each value's pop, subtracted from [`NEVER`].
-    take_until: MinTree,
+    /// The end of each value's pop, subtracted from [`NEVER`]. A tree can only find numbers up to a
+    /// bound, and in this form a late end is a small number.
+    negated_take_until: MinTree,
     /// For each value, the number of the two conditions that it does not meet yet. `Time::MAX`
     /// while the value is being tried, and once it is removed.
-    unready: MinTree,
+    unmet_conditions: MinTree,
     /// The last remaining value up to each value, as a union-find structure. Positions are one
     /// higher, and 0 stands for none.
     last_remaining: Vec<u32>,
 }
 
-/// The entry in `StackValues::unready` of a candidate for the bottom.
+/// The entry in `StackValues::unmet_conditions` of a candidate for the bottom.
 const READY: Time = 0;
+
+/// The number of conditions for the bottom, and so the first entry of each value.
+const CONDITIONS: Time = 2;
 
 impl<'a> StackValues<'a> {
     fn new(contents: &'a Contents) -> Self {
@@ -182,8 +191,8 @@ impl<'a> StackValues<'a> {
             cuts: CountTree::new(count),
             put_until: MinTree::new(lifespans.iter().map(|it| it.put_until)),
             put_from: MinTree::new(lifespans.iter().map(|it| it.put_from)),
-            take_until: MinTree::new(lifespans.iter().map(|it| NEVER - it.take_until)),
-            unready: MinTree::new(lifespans.iter().map(|_| 2)),
+            negated_take_until: MinTree::new(lifespans.iter().map(|it| NEVER - it.take_until)),
+            unmet_conditions: MinTree::new(lifespans.iter().map(|_| CONDITIONS)),
             last_remaining: (0..=count as u32).collect(),
         };
         for value in 0..count {
@@ -200,7 +209,7 @@ impl<'a> StackValues<'a> {
     }
 
     /// Returns the last remaining value in `from..to`.
-    fn last(&mut self, from: usize, to: usize) -> Option<usize> {
+    fn last_remaining_in(&mut self, from: usize, to: usize) -> Option<usize> {
         let mut place = to;
         // Follow the union-find links, and shorten the path on the way.
         while self.last_remaining[place] as usize != place {
@@ -217,8 +226,8 @@ impl<'a> StackValues<'a> {
     }
 
     /// Cuts `from..to` at each of the `reads`, at whose moments none of these values is inside. The
-    /// reads either found the stack empty, or peeked at the value below this range. The first task
-    /// ends up on top.
+    /// reads either found the stack empty, or peeked at the value below this range. Pushes the
+    /// tasks for the parts and the reads in reverse, so that the earliest runs first.
     fn push_parts(
         &self,
         from: usize,
@@ -235,7 +244,9 @@ impl<'a> StackValues<'a> {
         tasks.push(StackTask::Arrange(from, to));
     }
 
-    /// Removes a value in `from..=last` that can be below all others. Fails if there is none.
+    /// Removes a value in `from..=last` that can be below all others. Fails if there is none. Each
+    /// candidate is *lifted* out on trial. If its peeks then have moments, it is removed for good,
+    /// and otherwise it is put back.
     fn remove_bottom(
         &mut self,
         from: usize,
@@ -245,17 +256,17 @@ impl<'a> StackValues<'a> {
         self.mark_candidates(from, last);
 
         let mut blocked: Vec<BlockedPeek> = Vec::new();
-        while let Some(value) = self.unready.find(from, last + 1, READY) {
+        while let Some(value) = self.unmet_conditions.find(from, last + 1, READY) {
             check_limit(limiter, OP_BYTES * self.lifespans.len())?;
-            self.unready.set(value, Time::MAX);
+            self.unmet_conditions.set(value, Time::MAX);
             self.lift(value);
 
             match self.time_peeks(value, from, last + 1) {
                 Ok(peeks) => {
-                    self.forget(value);
+                    self.remove_lifted(value);
                     // This value may have been all that blocked the others.
                     for other in blocked {
-                        self.unready.set(other.value, READY);
+                        self.unmet_conditions.set(other.value, READY);
                     }
                     return Ok(Bottom { value, peeks });
                 }
@@ -268,8 +279,8 @@ impl<'a> StackValues<'a> {
         Err(self.blame(from, last, blocked).into())
     }
 
-    /// Counts down `unready` for each condition that a value in `from..=last` newly meets. `find`
-    /// returns a value whose entry is at most the given bound.
+    /// Counts down `unmet_conditions` for each condition that a value in `from..=last` newly meets.
+    /// `find` returns a value whose entry is at most the given bound.
     fn mark_candidates(&mut self, from: usize, last: usize) {
         let to = last + 1;
 
@@ -277,16 +288,16 @@ impl<'a> StackValues<'a> {
         let first_put = self.put_until.min_in(from, to);
         while let Some(value) = self.put_from.find(from, to, first_put) {
             self.put_from.set(value, Time::MAX);
-            self.unready.set(value, self.unready.get(value) - 1);
+            self.unmet_conditions
+                .set(value, self.unmet_conditions.get(value) - 1);
         }
 
-        // The bottom value's pop must end after all other pops have begun. The tree can only find
-        // numbers up to a bound, so it holds the ends subtracted from `NEVER`: a late end is a
-        // small number.
-        let last_take = NEVER - self.lifespans[last].take_from;
-        while let Some(value) = self.take_until.find(from, to, last_take) {
-            self.take_until.set(value, Time::MAX);
-            self.unready.set(value, self.unready.get(value) - 1);
+        // The bottom value's pop must end after all other pops have begun.
+        let negated_last_take = NEVER - self.lifespans[last].take_from;
+        while let Some(value) = self.negated_take_until.find(from, to, negated_last_take) {
+            self.negated_take_until.set(value, Time::MAX);
+            self.unmet_conditions
+                .set(value, self.unmet_conditions.get(value) - 1);
         }
     }
 
@@ -323,13 +334,14 @@ impl<'a> StackValues<'a> {
         self.put_until.set(value, Time::MAX);
     }
 
+    /// Undoes `lift`.
     fn put_back(&mut self, value: usize) {
         self.count_in_cuts(value, 1);
         self.put_until.set(value, self.lifespans[value].put_until);
     }
 
     /// Removes a lifted value permanently.
-    fn forget(&mut self, value: usize) {
+    fn remove_lifted(&mut self, value: usize) {
         // The cut after this value no longer exists.
         self.cuts.close(value);
         self.last_remaining[value + 1] = value as u32;
@@ -371,27 +383,27 @@ impl<'a> StackValues<'a> {
             self.lifespans[first_gone].take_from,
             self.lifespans[last].take_from,
         );
-        // The cuts of the part lie in `begin..end`. Take a minimal set of values of which one is
-        // inside at each of those times.
-        let mut blame = Vec::new();
+        // The possible cuts of the part lie in `begin..end`. Take a minimal set of values of which
+        // one is inside at each of those times.
+        let mut picked = Vec::new();
         if begin < end {
-            blame = min_cover(inside, begin, end - 1);
+            picked = min_cover(inside, begin, end - 1);
         }
 
         // The two conditions for the bottom depend on the push that ends first, and on the pop that
         // begins last. Add both values, unless the cover has such a pop already.
-        blame.extend(
+        picked.extend(
             remaining
                 .iter()
                 .min_by_key(|&&value| self.lifespans[value].put_until),
         );
-        if !blame
+        if !picked
             .iter()
             .any(|&value| self.lifespans[value].take_from == end)
         {
-            blame.push(last);
+            picked.push(last);
         }
-        blame
+        picked
     }
 }
 

@@ -3,8 +3,8 @@
 //!
 //! A `send` appends a message and returns its offset. A `poll` returns messages with their offsets.
 //! It either names the offset to start from, or continues from its client's position. A poll is
-//! *final* if it began after all sends had ended. `replay` first records every operation here, and
-//! the `find_` methods then examine the result.
+//! *final* if it began after all sends had ended. The module `replay` first records every operation
+//! here, and the `find_` methods then examine the result. A violation is a `Breach`.
 //!
 //! An offset may have no message, so a poll may pass over it. Such a *gap* is a loss only if some
 //! other operation shows a message there:
@@ -39,11 +39,13 @@ struct LogSlot<'a> {
     message: &'a Value,
     /// The first operation that showed the message at this offset.
     by: &'a Operation,
+    /// True if a poll returned this offset, and false if only a send did.
     was_polled: bool,
 }
 
 /// Offsets that a poll passed over, so they must hold no message.
 struct OffsetGap<'a> {
+    /// The last offset before the gap.
     after: i64,
     /// The next offset that the poll returned; `None` if it found nothing.
     before: Option<i64>,
@@ -61,19 +63,22 @@ struct MessageSends<'a> {
 /// The messages of a key.
 #[derive(Default)]
 pub(super) struct KeyLog<'a> {
+    /// The sends of each message.
     sends: FxHashMap<&'a Value, MessageSends<'a>>,
+    /// The log itself: the offsets at which some operation has shown a message.
     slots: BTreeMap<i64, LogSlot<'a>>,
     /// The offsets of each message.
     offsets: FxHashMap<&'a Value, Vec<i64>>,
     /// The first poll of each message.
     polled: FxHashMap<&'a Value, &'a Operation>,
     gaps: Vec<OffsetGap<'a>>,
-    /// The highest offset that was reached by polls without a starting offset, which continue from
-    /// their client's position.
-    reached: Option<OffsetSeen<'a>>,
+    /// The highest position of a client whose polls name no offset; see `record_progress`.
+    furthest_position: Option<OffsetSeen<'a>>,
 }
 
 impl<'a> KeyLog<'a> {
+    /// Records a send with any outcome. Unless it failed, it may have put the message at one
+    /// offset.
     pub(super) fn count_send(&mut self, message: &'a Value, send: &'a Operation) {
         let sends = self.sends.entry(message).or_insert(MessageSends {
             first: send,
@@ -185,8 +190,8 @@ impl<'a> KeyLog<'a> {
     /// Records the position of a client that does not name offsets. Such clients consume the log in
     /// order, so every message before the highest position should have been polled.
     pub(super) fn record_progress(&mut self, offset: i64, poll: &'a Operation) {
-        if self.reached.is_none_or(|reached| reached.offset < offset) {
-            self.reached = Some(OffsetSeen { offset, by: poll });
+        if self.furthest_position.is_none_or(|it| it.offset < offset) {
+            self.furthest_position = Some(OffsetSeen { offset, by: poll });
         }
     }
 
@@ -223,8 +228,8 @@ impl<'a> KeyLog<'a> {
         })
     }
 
-    /// Finds a message that is at more offsets than it was sent. Call `find_unexpected` first, so
-    /// that each message is known to have been sent.
+    /// Finds a message that is at more offsets than there are sends that can have added it. Call
+    /// `find_unexpected` first, so that each message is known to have at least one such send.
     fn find_duplicate(&self) -> Option<Breach<'a>> {
         self.slots.values().find_map(|&LogSlot { message, .. }| {
             let offsets = &self.offsets[message];
@@ -244,6 +249,8 @@ impl<'a> KeyLog<'a> {
     /// Finds a lost message at an offset that a poll passed over.
     fn find_skipped(&self) -> Option<Breach<'a>> {
         self.gaps.iter().find_map(|gap| {
+            // Take the first message after the start of the gap. It is lost unless the gap ends
+            // first.
             let (&offset, slot) = self.slots.range(gap.after + 1..).next()?;
             let end = match gap.before {
                 Some(before) if before <= offset => return None,
@@ -258,7 +265,7 @@ impl<'a> KeyLog<'a> {
     /// Finds a message that no client polled, although a later one was polled. That proves a loss
     /// only if no poll has an unknown outcome, because such a poll may have returned the message.
     pub(super) fn find_unpolled(&self) -> Option<Breach<'a>> {
-        let reached = self.reached?;
+        let reached = self.furthest_position?;
         let mut earlier = self.slots.range(..reached.offset);
         let (offset, slot) = earlier.find(|(_, slot)| !slot.was_polled)?;
 

@@ -1,7 +1,15 @@
 //! Parses keys, offsets and messages from the arguments and responses of operations on logs like
 //! Kafka's. `replay` uses this for the checker in `offset_log`.
 //!
-//! In Jepsen's form, one operation is a list of *micro-operations*, each a send or a poll.
+//! An operation is either plain, or in Jepsen's form a list of *micro-operations*:
+//!
+//! | operation | argument | response |
+//! |---|---|---|
+//! | plain `send` | the message: `"a"` | its offset: `0` |
+//! | plain `poll` of one key | the first offset: `0` | `[[0, "a"]]` |
+//! | plain `poll` of several keys | `{"k": 0}` | `{"k": [[0, "a"]]}` |
+//! | micro-operation | `["send", "k", "a"]` | `["send", "k", 0]` or `["send", "k", [0, "a"]]` |
+//! | micro-operation | `["poll"]` | `["poll", {"k": [[0, "a"]]}]` |
 //!
 //! Each error is a string that describes the expected input.
 
@@ -67,7 +75,7 @@ pub(super) fn micro_op(value: &Value) -> Option<&[Value]> {
         return None;
     };
     match parts.first() {
-        Some(Value::Text(f)) if f == SEND && parts.len() == 3 || f == POLL => Some(parts),
+        Some(Value::Text(f)) if (f == SEND && parts.len() == 3) || f == POLL => Some(parts),
         _ => None,
     }
 }
@@ -86,8 +94,9 @@ pub(super) fn micro_answers(answer: &Value, count: usize) -> Result<&[Value], St
 
 /// Returns the offset in the response of a plain `send`, if it has one.
 ///
-/// A response that repeats the message is a mere acknowledgement. If the message is a number, the
-/// two cannot be told apart here, so the number is returned and the caller decides.
+/// Some recorders repeat the message as the response, which then gives no offset. If `send 5`
+/// returns 5, that may be such a repeat or the offset 5. This returns the number, and the caller
+/// decides from the whole history.
 pub(super) fn sent_offset(message: &Value, answer: Option<&Value>) -> Result<Option<i64>, String> {
     match answer {
         Some(Value::Int(offset)) => Ok(Some(*offset)),
@@ -109,13 +118,14 @@ pub(super) fn micro_sent_offset(message: &Value, answer: &[Value]) -> Option<i64
 /// The part of a poll that concerns one key.
 pub(super) struct Batch<'a> {
     pub(super) key: LogKey,
-    /// The offset that the client asked for; `None` if it continued from its position.
+    /// The offset that the client asked for; `None` if it went on after its previous poll.
     pub(super) from: Option<i64>,
     /// The entries of the response. [`PolledMessage::parse`] reads each.
     pub(super) entries: &'a [Value],
 }
 
-/// Splits a poll by key. Its response is a list for one key, or a map for several.
+/// Splits a poll by key. `from` is its argument. Its response is a list for one key, or a map for
+/// several.
 pub(super) fn batches<'a>(
     from: &Value,
     answer: &'a Value,
@@ -133,8 +143,8 @@ pub(super) fn batches<'a>(
             }
         }
         Value::List(entries) => batches.push(Batch::new(own_key(), from, entries)),
-        // A poll from a given offset that found nothing is evidence of a loss, so it needs a batch.
-        // The offsets of a map are handled below.
+        // If a poll from a given offset finds nothing, a message at that offset may be lost. So the
+        // checker needs an empty batch for it. The same is done below for a map of offsets.
         Value::Null if matches!(from, Value::Int(_)) => {
             batches.push(Batch::new(own_key(), from, &[]));
         }

@@ -1,6 +1,10 @@
 //! Replays the sends and polls of a history of logs like Kafka's, to follow each client and fill in
 //! each log. The checker in `offset_log` then looks for lost or moved messages in the result.
 //!
+//! Each key has a log. For example, `send a` returns offset 0 and `send b` offset 1, so the log
+//! gets both. A poll that returns `[[1, "c"]]` is then a violation at once. A poll that skips an
+//! offset only leaves a note in the log, because a later operation may show a message there.
+//!
 //! Operations come in a plain form, and in Jepsen's form with a list of *micro-operations*:
 //!
 //! | operation | argument | response |
@@ -30,12 +34,20 @@ pub(super) enum SendAnswers {
     RepeatedMessages,
 }
 
-/// The position of a client.
+/// The offsets that a client has reached.
 #[derive(Default)]
 struct LogClient<'a> {
     mode: ConsumerMode,
     /// The last offset that the client polled, for each key whose next poll must continue from
-    /// there.
+    /// there. A rebalance can move a client, so `mode` decides how long an entry is kept:
+    ///
+    /// | mode | kept |
+    /// |---|---|
+    /// | `Assigned` | across operations |
+    /// | `Subscribed` | never |
+    /// | `Unknown` | across plain polls, but only to the end of an operation in Jepsen's form |
+    ///
+    /// A poll without a response clears all entries.
     last_polled: FxHashMap<LogKey, i64>,
     /// The offset of the client's last `send`, for each key.
     last_sent: FxHashMap<LogKey, OffsetSeen<'a>>,
@@ -56,11 +68,13 @@ enum ConsumerMode {
 #[derive(Default)]
 pub(super) struct Replay<'a> {
     pub(super) logs: BTreeMap<LogKey, KeyLog<'a>>,
-    /// The first violation that shows before the logs are complete.
+    /// The first violation that showed during the replay, such as two messages at one offset.
     pub(super) first_violation: Option<Witness>,
-    /// True if a `send` returned a number that differs from its message.
+    /// True if a `send` returned a number that differs from its message. That rules out
+    /// `SendAnswers::RepeatedMessages`.
     pub(super) has_offsets: bool,
-    /// True if a poll of unknown outcome may have returned messages.
+    /// True if a poll without an offset got no response. A message that seems lost may have gone to
+    /// that poll.
     pub(super) has_unanswered_poll: bool,
     /// True if a final poll without an offset found nothing. If the last messages were never
     /// polled, they may then be lost, but the history does not show where that poll looked.
@@ -68,7 +82,7 @@ pub(super) struct Replay<'a> {
     clients: FxHashMap<u64, LogClient<'a>>,
     send_answers: SendAnswers,
     /// The last completion of any operation other than a poll. Polls that begin later are *final*.
-    sends_end: u64,
+    final_polls_after: u64,
 }
 
 impl<'a> Replay<'a> {
@@ -77,10 +91,13 @@ impl<'a> Replay<'a> {
         operations: &'a [Operation],
         send_answers: SendAnswers,
     ) -> Result<Self, HistoryError> {
-        let sends = operations.iter().filter(|op| op.f != POLL);
+        let other_than_polls = operations.iter().filter(|op| op.f != POLL);
         let mut replay = Replay {
             send_answers,
-            sends_end: sends.filter_map(|op| op.completed).max().unwrap_or(0),
+            final_polls_after: other_than_polls
+                .filter_map(|op| op.completed)
+                .max()
+                .unwrap_or(0),
             ..Replay::default()
         };
 
@@ -202,7 +219,7 @@ impl<'a> Replay<'a> {
             );
             breach.get_or_insert(Breach::new(BACKWARDS, why, vec![last.by, op]));
         }
-        self.report(&key, breach);
+        self.keep_if_first(&key, breach);
     }
 
     fn add_poll(
@@ -238,7 +255,8 @@ impl<'a> Replay<'a> {
         let log = self.logs.entry(key.clone()).or_default();
         let client = self.clients.entry(op.process).or_default();
 
-        // `position` is the last offset before the poll, so a poll from `from` starts one below it.
+        // `position` is the last offset that the client has passed, if that is known. A poll from
+        // offset 4 begins with position 3. `record_polled` advances it to the last polled message.
         let mut position = match from {
             Some(from) => Some(from.saturating_sub(1)),
             None => client.last_polled.get(&key).copied(),
@@ -246,10 +264,10 @@ impl<'a> Replay<'a> {
         let breach = log.record_polled(entries, &mut position, op)?;
 
         if let Some(position) = position {
-            // All sends have ended before a final poll. So if it finds nothing, and the log has a
-            // message from its offset on, that message seems lost. Record this if the poll named
-            // its offset, because only then is it certain where it looked. But the node may just be
-            // behind, so a later poll that finds messages there withdraws the record.
+            // All sends have ended before a final poll. So if that poll finds nothing, any message
+            // after `position` seems lost. Record the empty poll only if it named its offset,
+            // because only then is it certain where it looked. The node may just be behind, so a
+            // later final poll that finds messages excuses the empty ones.
             if is_final && !entries.is_empty() {
                 log.excuse_empty_polls(position, op);
             } else if is_final && from.is_some() {
@@ -266,15 +284,16 @@ impl<'a> Replay<'a> {
             }
         }
 
-        self.report(&key, breach);
+        self.keep_if_first(&key, breach);
         Ok(())
     }
 
     fn is_final(&self, poll: &Operation) -> bool {
-        poll.invoked > self.sends_end
+        poll.invoked > self.final_polls_after
     }
 
-    fn report(&mut self, key: &LogKey, breach: Option<Breach<'a>>) {
+    /// Keeps a violation on `key` (a `Breach`) as the counterexample, unless there is one already.
+    fn keep_if_first(&mut self, key: &LogKey, breach: Option<Breach<'a>>) {
         if self.first_violation.is_none() {
             self.first_violation = breach.map(|breach| breach.into_witness(&key.to_value()));
         }

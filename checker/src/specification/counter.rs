@@ -1,4 +1,4 @@
-//! A counter.
+//! The sequential specification of a counter.
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
@@ -89,9 +89,14 @@ impl Specification for Counter {
         }
     }
 
-    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
-    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
-    /// name.
+    /// Summarises what a call does in all states. The search for a linearization uses this to skip
+    /// orders.
+    ///
+    /// | effect | meaning |
+    /// |---|---|
+    /// | `Observe` | changes nothing; is possible only in the given state, if one is given |
+    /// | `Change` | needs one value and leaves another |
+    /// | `Total` | is possible in every state |
     fn effect(&self, call: &CounterCall, returned: Option<&CounterReturn>) -> Effect<i128> {
         match (call.delta(), returned) {
             (0, Some(CounterReturn::Value(seen))) => Effect::Observe(Some(*seen)),
@@ -124,15 +129,15 @@ impl Recorded for Counter {
 
     fn call(&self, asked: RawCall<'_>) -> Result<CounterCall, String> {
         let delta = || integer(asked.argument, "a whole number to add");
-        let one = |by: i64| match asked.argument {
+        let fixed_delta = |by: i64| match asked.argument {
             Value::Null => Ok((by, AddResult::After)),
             other => Err(format!("null (`add` takes how much), found {other}")),
         };
         let (delta, tells) = match asked.f {
             "read" => return Ok(CounterCall::Read),
             "add" => (delta()?, AddResult::Nothing),
-            "increment" => one(1)?,
-            "decrement" => one(-1)?,
+            "increment" => fixed_delta(1)?,
+            "decrement" => fixed_delta(-1)?,
             "add-and-get" => (delta()?, AddResult::After),
             "get-and-add" => (delta()?, AddResult::Before),
             _ => return Err(unknown_op(asked, Self::FUNCTIONS)),
@@ -143,8 +148,8 @@ impl Recorded for Counter {
     fn returned(&self, call: &CounterCall, value: &Value) -> Parsed<CounterReturn> {
         let seen = || integer(value, "the value, a whole number").map(i128::from);
         Ok(Some(match *call {
-            // Null is no count. It is only accepted if the history declares, with `nil`, that null
-            // means unknown.
+            // A counter never holds null. If the history declares, with `nil`, that null means
+            // "unknown", such a read goes to `returned_or_unknown` and does not get here.
             CounterCall::Read if *value == Value::Null => {
                 return Err(
                     "a whole number, found null, of which nothing says (`nil`) that it is not known"
@@ -165,7 +170,8 @@ impl Recorded for Counter {
         }))
     }
 
-    /// Replaces `returned` if the history declares that a read of null means an unknown value.
+    /// Parses a response like `returned`, for a history which declares that null means "unknown". A
+    /// read of null then says nothing about the counter.
     fn returned_or_unknown(&self, call: &CounterCall, value: &Value) -> Parsed<CounterReturn> {
         match (call, value) {
             (CounterCall::Read, Value::Null) => Ok(None),

@@ -2,6 +2,10 @@
 //! with conditions, leases that never expire, and compaction. All keys share one revision, so the
 //! store is one object.
 //!
+//! The *revision* counts the changes to the whole store. A key's *version* counts the puts since
+//! that key was created. A read may ask for an old revision with `at`, until a compaction has
+//! discarded that revision.
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `range` | a range; with `at`, of that revision | a result; with `at`, only `refused` counts |
@@ -18,9 +22,16 @@
 //! | result | `found`: entries with `key`, `value`, `modified` and `version`; `count`; `deleted` |
 //!
 //! Each response may have the `revision` of the store after it. `refused` is `compacted` or
-//! `future`. An operation with `may-make` changes the store only if that list has the new revision.
-//! The importer of these histories adds the list, with the revisions that the operation can have
-//! made.
+//! `future`.
+//!
+//! The importer of these histories adds two things that etcd's API lacks, to keep the search small:
+//!
+//! - `snapshot`. The state here has no old revisions, so it cannot check what a `range` with `at`
+//!   found. The importer moves that result into a `snapshot`, and dates it back to the time at
+//!   which the revision was current.
+//! - `may-make`, on a write without a response. Such a write could take effect at any later time,
+//!   but the other responses show who made most revisions. `may-make` lists the revisions that are
+//!   left for this write, and it changes the store only if the new revision is among them.
 
 mod calls;
 
@@ -41,9 +52,10 @@ pub(crate) struct Etcd;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Store {
     revision: i64,
-    /// The revision of the last compaction. Older revisions cannot be read.
+    /// The revision of the last compaction, or -1 before the first. Older revisions cannot be read.
     compacted: i64,
     entries: BTreeMap<String, Entry>,
+    /// The ids of the leases that were granted and not revoked.
     leases: BTreeSet<i64>,
 }
 
@@ -54,11 +66,13 @@ struct Entry {
     modified: i64,
     /// The number of puts since the key was created.
     version: i64,
+    /// The lease whose revocation deletes the key.
     lease: Option<i64>,
 }
 
 impl Store {
-    /// Performs a call, and returns whether it can have this response.
+    /// Performs a call, and returns whether it can have this response. `answer` is `None` if the
+    /// response is unknown, and any result is then possible.
     fn perform(&mut self, call: &EtcdCall, answer: Option<&Answer>) -> bool {
         let refusal = match call {
             EtcdCall::Range(range) => self.refusal_of_read(range.at),
@@ -67,14 +81,15 @@ impl Store {
         };
 
         let is_possible = match call {
-            // The store keeps no old revisions, so the result of such a read is not checked.
+            // The result of a read of an old revision is checked in its `snapshot`.
             EtcdCall::Range(range) if range.at > 0 => true,
             EtcdCall::Range(range) => answer.is_none_or(|it| self.has_result(range, &it.result)),
             EtcdCall::Snapshot(range) => answer
                 .is_none_or(|it| range.at == self.revision && self.has_result(range, &it.result)),
             EtcdCall::Txn(txn) => self.transact(txn, answer),
             EtcdCall::Grant(grant) => {
-                // A client that got no response has no lease id, and cannot use its lease.
+                // The id 0 stands for a lease whose client got no response. That client does not
+                // know the real id, so no call can use the lease.
                 self.leases
                     .extend(Some(grant.lease).filter(|lease| *lease != 0));
                 true
@@ -83,6 +98,7 @@ impl Store {
                 self.revoke(revoke.lease);
                 true
             }
+            // The compaction was performed above.
             EtcdCall::Compact(_) => true,
         };
 
@@ -92,6 +108,8 @@ impl Store {
         is_possible && answer.is_none_or(agrees)
     }
 
+    /// Returns the reason why etcd refuses a read of the revision `at`, if it does. A read of the
+    /// current revision has `at` 0, and is never refused.
     fn refusal_of_read(&self, at: i64) -> Option<Refusal> {
         if at > self.revision {
             return Some(Refusal::Future);
@@ -101,6 +119,7 @@ impl Store {
             .then_some(Refusal::Compacted)
     }
 
+    /// Discards the revisions before `at`, or returns the reason why etcd refuses that.
     fn compact(&mut self, at: i64) -> Option<Refusal> {
         if at <= self.compacted {
             return Some(Refusal::Compacted);
@@ -130,15 +149,14 @@ impl Store {
             &txn.on_failure
         };
         let results = answer.and_then(|it| it.results.as_ref());
-        if answer.is_some_and(|it| it.succeeded == Some(!succeeded))
-            || results.is_some_and(|results| results.len() != steps.len())
-        {
+        let reports_other_branch = answer.is_some_and(|it| it.succeeded == Some(!succeeded));
+        if reports_other_branch || results.is_some_and(|results| results.len() != steps.len()) {
             return false;
         }
 
         let mut has_changed = false;
-        for (place, step) in steps.iter().enumerate() {
-            let result = results.map(|results| &results[place]);
+        for (index, step) in steps.iter().enumerate() {
+            let result = results.map(|results| &results[index]);
             let is_possible = match step {
                 Step::Range(range) => result.is_none_or(|it| self.has_result(range, it)),
                 Step::Put { key, value, lease } => {
@@ -182,7 +200,9 @@ impl Store {
         true
     }
 
-    /// Returns whether a read of this range has this result. The count ignores the limit.
+    /// Returns whether a read of this range has this result. etcd lists at most `limit` entries (0
+    /// is no limit), but its `count` is that of all keys in the range. A history leaves `count` out
+    /// if it equals the number of listed entries.
     fn has_result(&self, range: &Range, result: &StepResult) -> bool {
         let from_start = self.entries.range(range.key.clone()..);
         let all = from_start.take_while(|(key, _)| range.reaches(key));
@@ -197,8 +217,9 @@ impl Store {
         }
 
         all.zip(&result.found).all(|((key, entry), found)| {
+            let is_value_omitted = range.is_keys_only && found.value.is_empty();
             *key == found.key
-                && (entry.value == found.value || range.is_keys_only && found.value.is_empty())
+                && (entry.value == found.value || is_value_omitted)
                 && found.modified.is_none_or(|it| it == entry.modified)
                 && found.version.is_none_or(|it| it == entry.version)
         })
@@ -213,7 +234,7 @@ impl Specification for Etcd {
     fn initial(&self) -> Store {
         Store {
             revision: 1,
-            // etcd accepts a compaction of revision 0.
+            // With 0 here, a compaction of revision 0 would be refused, but etcd accepts it.
             compacted: -1,
             entries: BTreeMap::new(),
             leases: BTreeSet::new(),
@@ -221,7 +242,8 @@ impl Specification for Etcd {
     }
 
     fn step(&self, store: &Store, call: &EtcdCall, answer: Option<&Answer>) -> Option<Store> {
-        // Most steps that a search tries fail here, before the store is copied.
+        // A call leaves the revision as it is, or raises it by one. Most calls that a search tries
+        // report another revision, so reject them before the store is copied.
         let revision = answer.and_then(|it| it.revision);
         if revision.is_some_and(|it| !(store.revision..=store.revision + 1).contains(&it)) {
             return None;
@@ -231,8 +253,8 @@ impl Specification for Etcd {
         if !after.perform(call, answer) {
             return None;
         }
-        // A call that may not make this revision is impossible here, or has no effect if its
-        // response is unknown.
+        // `may-make` rules out that this call made the new revision. With a response, the call is
+        // then impossible here. Without one, it may have been lost, and leaves the store unchanged.
         if after.revision > store.revision && !call.may_make(after.revision) {
             return answer.is_none().then(|| store.clone());
         }
@@ -240,6 +262,7 @@ impl Specification for Etcd {
     }
 
     fn effect(&self, call: &EtcdCall, answer: Option<&Answer>) -> Effect<Store> {
+        // Tell the search that such a call changes nothing. `None`: it is not tied to one state.
         if call.is_read_only(answer) {
             return Effect::Observe(None);
         }

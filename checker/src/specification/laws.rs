@@ -1,15 +1,23 @@
 //! Test helpers for the sequential specifications. `check` and `check_covering` take sample calls,
 //! and test the *laws* that the checker relies on, in a few hundred states that those calls reach:
 //!
-//! 1. A call with an unknown response is possible in every state, and still takes effect.
-//! 2. A *refusal*, the response of a call whose condition did not hold, changes nothing.
-//! 3. Calls on different *parts* of an object, such as two elements of a set, commute. A part by
-//!    itself allows the same calls as the whole object.
+//! 1. A call with an unknown response is possible in every state, and still takes effect
+//!    (`check_unknown_response`).
+//! 2. A *refusal*, the response of a call whose condition did not hold, changes nothing
+//!    (`assert_refusals_change_nothing`).
+//! 3. Calls on different *parts* of an object, such as two elements of a set, commute
+//!    (`assert_parts_commute`). A part by itself allows the same calls as the whole object
+//!    (`check_parts`).
 //! 4. The `Effect` that the specification declares for a call is correct, and as precise as
-//!    possible.
-//! 5. Every state can be shown as a value, and used as an initial value again. `S::holding` creates
-//!    the object that *holds* a value at first.
-//! 6. `step` and `advance` agree.
+//!    possible (`check_effects`). An effect summarises the call, so that the search can skip
+//!    orders.
+//! 5. Every state can be shown as a value, and used as an initial value again (`check_laws`).
+//!    `S::holding` creates the object that *holds* a value at first.
+//! 6. `step` agrees with `advance`, which does the same but consumes the state
+//!    (`reachable_states`).
+//!
+//! `step` returns the state after a call, or `None` if the response is impossible. A response of
+//! `None` is an unknown one. Such a call stays *open*: its process makes no further call.
 //!
 //! The other helpers test example histories and error messages, which are written as text. Values
 //! are JSON. A history has one line for each operation that does not overlap with others, `process
@@ -26,9 +34,11 @@ use tribunal_histories::{Event, FailedCas, Header, History, Kind, Outcome, Proce
 use super::{Effect, RawCall, Recorded, TimedCall};
 use crate::small::is_linearizable_small;
 
-/// A sample call: its process, name, argument, and a list of responses.
+/// A sample call: its process, name, argument, and a list of responses. An example is
+/// `(0, "read", "null", "[null,1,2]")`.
 pub(super) type SampleText<'a> = (u64, &'a str, &'a str, &'a str);
 
+/// The most states in which the laws are tested, for each initial value.
 const STATES_MAX: usize = 400;
 
 pub(super) fn value(text: &str) -> Value {
@@ -53,7 +63,8 @@ struct SampleCall<S: Recorded> {
     returns: Vec<S::Return>,
 }
 
-fn calls<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) -> Vec<SampleCall<S>> {
+/// Parses the samples. A call that can be refused also gets its refusal as a response.
+fn parse_samples<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) -> Vec<SampleCall<S>> {
     let read = |&(process, f, argument, answers): &SampleText<'_>| {
         assert!(S::FUNCTIONS.contains(&f), "{f} is not listed");
         let argument = value(argument);
@@ -111,41 +122,44 @@ pub(super) fn check_covering<S: Recorded>(
     check_laws::<S>(initials, samples, depth);
 }
 
+/// Tests all laws. `depth` is the length of the sequences that `covers` tries for the first law.
 fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth: u32) {
-    let mut all = FxHashSet::default();
-    for (place, initial) in initials.iter().enumerate() {
+    let mut all_states = FxHashSet::default();
+    for (index, initial) in initials.iter().enumerate() {
         let specification = with_initial::<S>(initial).expect("it can be held");
         if *initial != "null" {
             let shown = specification.show(&specification.initial());
             assert_eq!(shown, value(initial), "what is held is shown");
         }
-        let calls = calls(&specification, samples);
+
+        let calls = parse_samples(&specification, samples);
         let states = reachable_states(&specification, &calls);
         for state in &states {
             check_unknown_response(&specification, &calls, state, depth);
             assert_refusals_change_nothing(&specification, &calls, state);
             assert_parts_commute(&specification, &calls, state);
-            // This round trip is tested for the first initial value only.
-            if place == 0 {
+            // Law 5, for the states of the first initial value only.
+            if index == 0 {
                 let again = S::holding(&specification.show(state)).expect("what it shows");
                 assert_eq!(again.initial(), *state, "what is shown can be held");
             }
         }
-        all.extend(states);
+        all_states.extend(states);
     }
-    let all: Vec<_> = all.into_iter().collect();
-    // An effect is the hint that summarises a call for the search. It must hold in all states,
-    // whatever the initial value.
+
+    // An effect must hold in all states, also in those that only another initial value reaches.
+    let all_states: Vec<_> = all_states.into_iter().collect();
     for initial in initials {
         let specification = with_initial::<S>(initial).expect("it can be held");
-        let calls = calls(&specification, samples);
-        check_effects(&specification, &calls, &all);
-        assert_possible(&specification, &calls, &all);
+        let calls = parse_samples(&specification, samples);
+        check_effects(&specification, &calls, &all_states);
+        assert_possible(&specification, &calls, &all_states);
         check_parts(&specification, samples);
     }
 }
 
-/// Returns the states that a few calls reach, nearest first, and some that many calls reach.
+/// Returns the states that a few calls reach, nearest first, and some that many calls reach. Tests
+/// law 6 on the way.
 fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> Vec<S::State> {
     let mut seen = FxHashSet::from_iter([specification.initial()]);
     let mut states = vec![specification.initial()];
@@ -195,13 +209,15 @@ fn check_unknown_response<S: Recorded>(
     depth: u32,
 ) {
     for call in calls {
-        let open = specification.step(state, &call.call, None);
-        let open = open.unwrap_or_else(|| panic!("{:?} is forbidden in {state:?}", call.call));
+        let after_open = specification.step(state, &call.call, None);
+        let after_open =
+            after_open.unwrap_or_else(|| panic!("{:?} is forbidden in {state:?}", call.call));
         for returned in &call.returns {
             let Some(after) = specification.step(state, &call.call, Some(returned)) else {
                 continue;
             };
-            // An open call may never take effect, as if it had failed.
+            // In `check_covering`, a response that changes nothing needs no cover. The checker can
+            // explain that case by leaving the open call out.
             if depth > 0 && after == *state {
                 continue;
             }
@@ -210,8 +226,8 @@ fn check_unknown_response<S: Recorded>(
                 .filter(|it| it.process != call.process)
                 .collect();
             assert!(
-                covers(specification, &later, &open, &after, depth),
-                "{:?} in {state:?} leaves {after:?} with {returned:?} and {open:?} without",
+                covers(specification, &later, &after_open, &after, depth),
+                "{:?} in {state:?} leaves {after:?} with {returned:?} and {after_open:?} without",
                 call.call,
             );
         }
@@ -303,15 +319,17 @@ fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>],
 /// Asserts that a part by itself allows the same calls as the whole object, and that its effects
 /// are correct.
 fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
-    let parts = calls(specification, samples);
-    let parts: FxHashSet<Value> = parts
+    let calls = parse_samples(specification, samples);
+    let parts: FxHashSet<Value> = calls
         .iter()
         .filter_map(|it| specification.part(&it.call))
         .collect();
     for part in &parts {
         let part_spec = specification.of_part(part);
-        let mut calls_on_part = calls(specification, samples);
+        let mut calls_on_part = parse_samples(specification, samples);
         calls_on_part.retain(|it| specification.part(&it.call).as_ref() == Some(part));
+
+        // Apply the same calls to the `whole` object and to the `state` of only this part.
         let mut next = VecDeque::from([(specification.initial(), part_spec.initial())]);
         let mut seen = FxHashSet::from_iter(next.iter().cloned());
         while let Some((whole, state)) = next.pop_front() {
@@ -374,11 +392,15 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                 };
                 assert_eq!(after, predicted, "{what} in {state:?}: {effect:?}");
             }
+
+            // The state that a read names may not be among `states`, so test it too.
             if let Effect::Observe(Some(from)) = &effect {
                 let after = specification.step(from, &call.call, returned);
                 assert_eq!(after.as_ref(), Some(from), "{what}");
             }
-            // The effect must also be the most precise one that fits.
+
+            // The effect must also be the most precise one that fits. First, a read that is
+            // possible in only one state must name that state.
             let changes_nothing = steps().all(|(state, after)| after.is_none_or(|it| it == *state));
             let mut possible = steps().filter(|(_, after)| after.is_some());
             if let (Some((only, _)), None) = (possible.next(), possible.next())
@@ -387,10 +409,13 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                 let named = Effect::Observe(Some(only.clone()));
                 assert_eq!(effect, named, "{what} is possible in one state");
             }
-            let happens = steps().any(|(_, after)| after.is_some());
+
+            // Second, a call that never changes a state must be declared as a read. Third, any
+            // other call that is always possible must promise at least that.
+            let is_ever_possible = steps().any(|(_, after)| after.is_some());
             // A `Change` to another state is no read, even if its `from` is not among these states.
             let moves = matches!(&effect, Effect::Change { from, to } if from != to);
-            if changes_nothing && happens && !moves {
+            if changes_nothing && is_ever_possible && !moves {
                 assert!(effect.is_read_only(), "{what} only reads: {effect:?}");
             } else if !changes_nothing && steps().all(|(_, after)| after.is_some()) {
                 assert_ne!(effect, Effect::Other, "{what} is always possible");
@@ -479,13 +504,14 @@ pub(super) fn is_valid<S: Recorded>(initial: &str, text: &str) -> bool {
     is_linearizable_small(&specification, &timed)
 }
 
-/// Checks the errors for calls `f argument` and responses `f argument -> answer`.
-pub(super) fn assert_errors<S: Recorded>(refused: &[&str], expected: &str) {
+/// Asserts that each of the `malformed` lines cannot be parsed. A line is a call, `f argument`, or
+/// a call with its response, `f argument -> answer`. `expected` has one error message for each.
+pub(super) fn assert_errors<S: Recorded>(malformed: &[&str], expected: &str) {
     // A semaphore has no default initial value, so give it two permits.
     let specification = S::holding(&Value::Null)
         .or_else(|_| with_initial("2"))
         .expect("it can hold null, or 2");
-    let errors = |line: &&str| {
+    let error_of = |line: &&str| {
         let (asked, result) = match line.split_once(" -> ") {
             Some((asked, result)) => (asked, Some(value(result))),
             None => (*line, None),
@@ -497,14 +523,14 @@ pub(super) fn assert_errors<S: Recorded>(refused: &[&str], expected: &str) {
             f,
             argument: &argument,
         });
-        let refused = call.and_then(|call| match &result {
+        let parsed = call.and_then(|call| match &result {
             Some(result) => specification.returned(&call, result).map(|_| ()),
             None => Ok(()),
         });
-        let expected = refused.expect_err(line);
+        let expected = parsed.expect_err(line);
         format!("{line}: expected {expected}")
     };
-    let errors: Vec<String> = refused.iter().map(errors).collect();
+    let errors: Vec<String> = malformed.iter().map(error_of).collect();
     let expected: Vec<&str> = expected.trim().lines().map(str::trim).collect();
     assert_eq!(errors, expected);
 }

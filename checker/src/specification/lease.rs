@@ -25,14 +25,15 @@
 //!
 //! # Calls of unknown outcome
 //!
-//! As in [`super::fenced_lock`], an acquire is assumed to have received the smallest possible term.
-//! If it was really refused, it changed nothing, and the search covers that by leaving it out. A
-//! `renew` or a `guarded` is assumed to have changed nothing, because a failure would end the lease
-//! and allow less.
+//! The search may leave such a call out, which covers the case that it changed nothing. If it keeps
+//! the call, `step` assumes one outcome. None of these assumptions rules out a valid history:
 //!
-//! These assumptions rule out no valid history. The smallest term allows every later acquire that a
-//! larger term would. Only the call's own process could use the real term, and a process makes no
-//! call after an unknown outcome.
+//! - An acquire gets the smallest possible term, as in [`super::fenced_lock`]. That allows every
+//!   later acquire that a larger term would. Only the call's own process could use the real term,
+//!   and a process makes no call after an unknown outcome.
+//! - A `renew` or a `guarded` changes nothing. Its only other outcome, a failure, would end the
+//!   lease, and so allow fewer later calls.
+//! - A `release` frees the lease, if its process holds it under that term.
 
 use tribunal_histories::{Value, objects};
 
@@ -46,7 +47,7 @@ pub struct Lease {
     initial: Term,
 }
 
-/// The state of a lease.
+/// The state of a lease: its latest term, together with the holder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Term {
     /// The last term, or the smallest that it can be.
@@ -89,7 +90,7 @@ impl Specification for Lease {
     fn step(&self, state: &Term, call: &LeaseCall, returned: Option<&LeaseReturn>) -> Option<Term> {
         use LeaseCall::{Acquire, Release, Renew};
         use LeaseReturn::{Done, Refused};
-        let over = Term {
+        let freed = Term {
             holder: None,
             ..*state
         };
@@ -104,23 +105,29 @@ impl Specification for Lease {
             (Acquire(_), Some(Refused)) => state.holder.is_some().then_some(*state),
             (Renew(..), None) => Some(*state),
             (Renew(process, term), Some(Done)) => (*state == held(process, term)).then_some(*state),
-            (Release(process, term), Some(Done)) => (*state == held(process, term)).then_some(over),
+            (Release(process, term), Some(Done)) => {
+                (*state == held(process, term)).then_some(freed)
+            }
             // A refusal to the holder shows that the lease has expired, so it ends like a released
             // one.
             (Release(process, term), None)
             | (Renew(process, term) | Release(process, term), Some(Refused)) => {
                 let is_held = *state == held(process, term);
-                Some(if is_held { over } else { *state })
+                Some(if is_held { freed } else { *state })
             }
+            // These responses belong to other calls.
             (Acquire(_), Some(Done)) | (Renew(..) | Release(..), Some(LeaseReturn::Term(_))) => {
                 None
             }
         }
     }
 
-    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
-    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
-    /// name.
+    /// Gives the search a hint:
+    ///
+    /// - `Observe`: the call changes nothing. With `Some`, it is possible only in that state.
+    /// - `change`: the call leads from one state to another.
+    /// - `Total`: the call is possible in every state.
+    /// - `Other`: no hint.
     fn effect(&self, call: &LeaseCall, returned: Option<&LeaseReturn>) -> Effect<Term> {
         use LeaseCall::{Acquire, Release, Renew};
         use LeaseReturn::{Done, Refused};

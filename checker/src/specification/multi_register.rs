@@ -13,7 +13,9 @@
 //!
 //! This is Knossos' `multi-register`, and checks strict serializability. If there is no order,
 //! [`crate::transactions`] can name the anomaly, and is much faster on long histories with distinct
-//! values. Transactions that each use a single register are checked register by register.
+//! values. Transactions that each use a single register are checked register by register. The
+//! checker then asks `part` for each transaction's register, and `of_part` for the specification of
+//! that register.
 
 use std::collections::BTreeMap;
 
@@ -29,19 +31,19 @@ pub struct MultiRegister {
     /// The initial values of some registers.
     initial: Registers,
     /// The initial value of all other registers.
-    others: Value,
-    /// True if all transactions use the same single register.
+    default_value: Value,
+    /// True if this comes from `of_part`, so that all transactions use the same single register.
     is_single: bool,
 }
 
-/// The state of all registers: those that differ from the common initial value, with their values.
+/// The state of all registers: those that differ from `default_value`, with their values.
 pub type Registers = BTreeMap<Value, Value>;
 
 /// A transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Transaction(Vec<TxnStep>);
 
-/// A step of a transaction.
+/// One read or write of a transaction, which Jepsen calls a *micro-operation*.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TxnStep {
     /// Reads this register.
@@ -58,15 +60,15 @@ impl MultiRegister {
     /// Returns `value`, or the register's initial value if `value` is null.
     fn or_initial(&self, key: &Value, value: &Value) -> Value {
         match value {
-            Value::Null => self.initial.get(key).unwrap_or(&self.others).clone(),
+            Value::Null => self.initial.get(key).unwrap_or(&self.default_value).clone(),
             _ => value.clone(),
         }
     }
 
-    /// Parses a step, and returns it with its recorded value.
-    fn parse_step<'a>(&self, micro: &'a Value) -> Result<(TxnStep, &'a Value), String> {
+    /// Parses a micro-operation, and returns it with its recorded value.
+    fn parse_micro<'a>(&self, micro: &'a Value) -> Result<(TxnStep, &'a Value), String> {
         let refused = || format!("{EXPECTED}, found {micro}");
-        let Ok([Value::Text(f), key, value]) = parse_steps(micro) else {
+        let Ok([Value::Text(f), key, value]) = as_list(micro) else {
             return Err(refused());
         };
         let step = match f.as_str() {
@@ -85,14 +87,14 @@ impl MultiRegister {
         value: &Value,
         is_null_known: bool,
     ) -> Parsed<ReadResults> {
-        let answer = parse_steps(value)?;
+        let answer = as_list(value)?;
         if answer.len() != call.0.len() {
             let count = call.0.len();
             return Err(format!("a completion with {count} micro-operations"));
         }
         let mut found = Vec::new();
         for (micro, answer) in call.0.iter().zip(answer) {
-            let (step, value) = self.parse_step(answer)?;
+            let (step, value) = self.parse_micro(answer)?;
             if step != *micro {
                 let expected = match micro {
                     TxnStep::Read(key) => format!("read of {key}"),
@@ -108,14 +110,16 @@ impl MultiRegister {
         Ok(Some(ReadResults(found)))
     }
 
-    /// Returns the effect of a transaction on the only register, or `None` for the default effect.
+    /// Returns the exact effect of a transaction on the only register. The first micro-operation
+    /// decides: a read fixes the state before, and a write makes it irrelevant. Returns `None` to
+    /// leave the hint to the general rules in `effect`.
     fn single_effect(
         &self,
         call: &Transaction,
         returned: Option<&ReadResults>,
     ) -> Option<Effect<Registers>> {
-        let holding = |key: &Value, value: &Value| {
-            if *value == self.others {
+        let state_with = |key: &Value, value: &Value| {
+            if *value == self.default_value {
                 Registers::new()
             } else {
                 singleton(key, value)
@@ -125,8 +129,9 @@ impl MultiRegister {
         let from = match (call.0.first()?, returned) {
             (TxnStep::Write(..), _) => None,
             (TxnStep::Read(key), Some(ReadResults(found))) => {
-                Some(holding(key, found.first()?.as_ref()?))
+                Some(state_with(key, found.first()?.as_ref()?))
             }
+            // Reads without results rule out no state, and the last write decides the next one.
             (TxnStep::Read(_), None) if call.0.iter().any(TxnStep::is_write) => None,
             // The transaction only reads, and its results are unknown. The general rules in
             // `effect` cover that.
@@ -155,38 +160,43 @@ impl Transaction {
         self.0.iter().enumerate().any(|(place, micro)| match micro {
             TxnStep::Write(..) => false,
             TxnStep::Read(key) => {
-                let own = |it: &TxnStep| matches!(it, TxnStep::Write(of, _) if of == key);
+                let own =
+                    |it: &TxnStep| matches!(it, TxnStep::Write(register, _) if register == key);
                 !self.0[..place].iter().any(own)
             }
         })
     }
 
-    /// Returns whether the transaction changes the state in which its reads have these results.
-    fn changes(&self, found: Option<&ReadResults>) -> bool {
+    /// Returns whether the transaction may change a state in which its reads have these results.
+    /// It does not if every register that it writes ends with the value that it had read there.
+    fn may_change(&self, found: Option<&ReadResults>) -> bool {
         let mut found = found.map(|ReadResults(found)| found.iter());
-        let mut before: Vec<(&Value, Option<&Value>)> = Vec::new();
-        let mut written: Vec<(&Value, &Value)> = Vec::new();
+        // The reads that precede any write of their register, with their results if known.
+        let mut read_before: Vec<(&Value, Option<&Value>)> = Vec::new();
+        let mut last_writes: Vec<(&Value, &Value)> = Vec::new();
         for micro in &self.0 {
             match micro {
                 TxnStep::Read(key) => {
                     let value = found.as_mut().and_then(Iterator::next);
                     let value = value.and_then(Option::as_ref);
-                    if !written.iter().any(|(of, _)| *of == key) {
-                        before.push((key, value));
+                    if !last_writes.iter().any(|(register, _)| *register == key) {
+                        read_before.push((key, value));
                     }
                 }
                 TxnStep::Write(key, value) => {
-                    written.retain(|(of, _)| *of != key);
-                    written.push((key, value));
+                    last_writes.retain(|(register, _)| *register != key);
+                    last_writes.push((key, value));
                 }
             }
         }
-        // A write changes nothing if the transaction had read the same value from that register.
-        let same = |(key, value): &(&Value, &Value)| {
-            let last = before.iter().rev().find(|(of, _)| of == key);
-            last.is_some_and(|(_, before)| *before == Some(*value))
+        let restores_value = |(key, value): &(&Value, &Value)| {
+            let read = read_before
+                .iter()
+                .rev()
+                .find(|(register, _)| register == key);
+            read.is_some_and(|(_, before)| *before == Some(*value))
         };
-        !written.iter().all(same)
+        !last_writes.iter().all(restores_value)
     }
 }
 
@@ -210,7 +220,7 @@ impl Specification for MultiRegister {
         for micro in &call.0 {
             match micro {
                 TxnStep::Read(key) => {
-                    let holds = after.get(key).unwrap_or(&self.others);
+                    let holds = after.get(key).unwrap_or(&self.default_value);
                     if let Some(found) = &mut found
                         && found.next()?.as_ref().is_some_and(|found| found != holds)
                     {
@@ -218,7 +228,7 @@ impl Specification for MultiRegister {
                     }
                 }
                 // Store no default values, so that equal states have equal maps.
-                TxnStep::Write(key, value) if *value == self.others => {
+                TxnStep::Write(key, value) if *value == self.default_value => {
                     after.remove(key);
                 }
                 TxnStep::Write(key, value) => {
@@ -230,8 +240,9 @@ impl Specification for MultiRegister {
     }
 
     fn heap(&self, state: &Registers) -> usize {
-        let beside = state.iter().flat_map(|(key, it)| [key, it]);
-        heap_size::tree::<(Value, Value)>(state.len()) + beside.map(heap_size::value).sum::<usize>()
+        let keys_and_values = state.iter().flat_map(|(key, it)| [key, it]);
+        heap_size::tree::<(Value, Value)>(state.len())
+            + keys_and_values.map(heap_size::value).sum::<usize>()
     }
 
     /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
@@ -245,7 +256,7 @@ impl Specification for MultiRegister {
         }
         let possible_somewhere = || self.step(&self.initial, call, returned).is_some();
         match returned {
-            _ if !call.changes(returned) => Effect::Observe(None),
+            _ if !call.may_change(returned) => Effect::Observe(None),
             None => Effect::Total,
             // The transaction reads only its own writes. Its response is then right in all states
             // or in none, so testing one state is enough.
@@ -259,7 +270,7 @@ impl Recorded for MultiRegister {
     const FUNCTIONS: &'static [&'static str] = objects::TRANSACTIONS;
 
     fn holding(initial: &Value) -> Result<Self, String> {
-        let (initial, others) = match initial {
+        let (initial, default_value) = match initial {
             Value::Map(map) => {
                 let mut holds = Registers::new();
                 for (key, value) in map.iter().filter(|(_, value)| **value != Value::Null) {
@@ -271,7 +282,7 @@ impl Recorded for MultiRegister {
         };
         Ok(MultiRegister {
             initial,
-            others,
+            default_value,
             is_single: false,
         })
     }
@@ -280,24 +291,26 @@ impl Recorded for MultiRegister {
         if asked.f != "txn" {
             return Err(unknown_op(asked, Self::FUNCTIONS));
         }
-        let micros = parse_steps(asked.argument)?.iter();
-        let micros = micros.map(|micro| Ok(self.parse_step(micro)?.0));
+        let micros = as_list(asked.argument)?.iter();
+        let micros = micros.map(|micro| Ok(self.parse_micro(micro)?.0));
         Ok(Transaction(micros.collect::<Result<_, String>>()?))
     }
 
     fn returned(&self, call: &Transaction, value: &Value) -> Parsed<ReadResults> {
-        self.parse_reads(call, value, true)
+        let is_null_known = true;
+        self.parse_reads(call, value, is_null_known)
     }
 
     fn returned_or_unknown(&self, call: &Transaction, value: &Value) -> Parsed<ReadResults> {
-        self.parse_reads(call, value, false)
+        let is_null_known = false;
+        self.parse_reads(call, value, is_null_known)
     }
 
     fn of_part(&self, part: &Value) -> Self {
         let holds = self.initial.get(part);
         MultiRegister {
             initial: holds.map_or_else(Registers::new, |value| singleton(part, value)),
-            others: self.others.clone(),
+            default_value: self.default_value.clone(),
             is_single: true,
         }
     }
@@ -313,7 +326,7 @@ impl Recorded for MultiRegister {
 
     fn show(&self, state: &Registers) -> Value {
         if state.is_empty() {
-            return self.others.clone();
+            return self.default_value.clone();
         }
         let mut named = BTreeMap::new();
         for (key, value) in state {
@@ -336,7 +349,7 @@ fn singleton(key: &Value, value: &Value) -> Registers {
 
 const EXPECTED: &str = "a list of [\"r\", key, null] and [\"w\", key, value]";
 
-fn parse_steps(value: &Value) -> Result<&[Value], String> {
+fn as_list(value: &Value) -> Result<&[Value], String> {
     match value {
         Value::List(micros) => Ok(micros),
         _ => Err(format!("{EXPECTED}, found {value}")),

@@ -81,9 +81,12 @@ impl Specification for RmwRegister {
         // `None` is an unknown outcome, and `Done` is a success without a value.
         match (call, returned) {
             (RmwCall::Register(call), _) => self.register.step(state, call, returned),
+            // Only a cas can report a mismatch.
             (_, Some(Mismatch)) => None,
             (RmwCall::Swap(to), None | Some(Done)) => Some(to.clone()),
             (RmwCall::Swap(to), Some(WithValue(was))) => (was == state).then(|| to.clone()),
+            // An add of unknown outcome is possible in every state. On a value that is not a
+            // number, it must have failed, and changes nothing.
             (RmwCall::Add { delta, .. }, None) => {
                 Some(sum(state, *delta).unwrap_or_else(|| state.clone()))
             }
@@ -152,7 +155,8 @@ impl Recorded for RmwRegister {
                 delta: integer(asked.argument, "a whole number to add")?,
                 tells: AddResult::After,
             },
-            // The remaining operations are those of a counter, so reuse its parser.
+            // `increment`, `decrement`, `add-and-get` and `get-and-add` are written as for a
+            // counter, so reuse its parser.
             f if Self::FUNCTIONS.contains(&f) => {
                 match Counter::holding(&Value::Null)?.call(asked)? {
                     CounterCall::Add { delta, tells } => RmwCall::Add { delta, tells },
@@ -165,7 +169,7 @@ impl Recorded for RmwRegister {
 
     fn returned(&self, call: &RmwCall, value: &Value) -> Parsed<RegisterReturn<Value>> {
         use RegisterReturn::{Done, Mismatch};
-        let seen = || integer(value, "the number, a whole one, or null");
+        let number = || integer(value, "the number, a whole one, or null");
         Ok(Some(match call {
             RmwCall::Register(read @ RegisterCall::Read) => {
                 return self.register.returned(read, value);
@@ -175,12 +179,13 @@ impl Recorded for RmwRegister {
                 let asked = Value::List(vec![from.clone(), to.clone()]);
                 done_or_refused(value, &asked, Done, Mismatch)?
             }
+            // A swap or an add succeeded, and the history does not say which value it returned.
             _ if *value == Value::Null => Done,
             RmwCall::Swap(_) => RegisterReturn::Value(value.clone()),
             RmwCall::Add { .. } if *value == Value::Bool(true) => Done,
             RmwCall::Add { delta, tells } => RegisterReturn::Value(Value::Int(match tells {
-                AddResult::Before => seen()?.wrapping_add(*delta),
-                AddResult::After | AddResult::Nothing => seen()?,
+                AddResult::Before => number()?.wrapping_add(*delta),
+                AddResult::After | AddResult::Nothing => number()?,
             })),
         }))
     }
@@ -192,7 +197,8 @@ impl Recorded for RmwRegister {
         }
     }
 
-    /// Replaces `returned` if the history declares that a read of null means an unknown value.
+    /// Parses a response like `returned`, for a history which declares that null means "unknown". A
+    /// read of null then says nothing about the register.
     fn returned_or_unknown(&self, call: &RmwCall, value: &Value) -> Parsed<RegisterReturn<Value>> {
         match (call, value) {
             (RmwCall::Register(RegisterCall::Read), Value::Null) => Ok(None),

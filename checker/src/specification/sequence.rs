@@ -1,6 +1,10 @@
-//! Elements in a row: the common part of queues, stacks and deques. An operation that removes or
-//! looks at an element returns null exactly if there was none, so no element is null. An operation
-//! that adds an element returns null, true, or the element. The capacity is unlimited.
+//! The sequential specification of queues, stacks and deques, for the linearizability checker. All
+//! three are a sequence of unlimited capacity, whose operations put, take or look at an element at
+//! one end. They differ only in their table of operations. For a queue, `enqueue` puts at the back,
+//! `dequeue` takes from the front, and `peek` looks at the front.
+//!
+//! A take or a look returns the element, or null if the sequence is empty. So no element can be
+//! null. A put returns null, true, or its element, which all mean success.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -12,9 +16,9 @@ use super::parse::{Parsed, element, expect_done, list, non_null, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 use crate::heap_size;
 
-/// The names of the operations of a kind of sequence.
+/// A kind of sequence, such as a queue, defined by its operations.
 pub trait SequenceKind: Clone + Debug + Send + Sync + 'static {
-    /// All operations, with their effects.
+    /// For each operation, its name in histories, its action, and the end at which it acts.
     const WORDS: &'static [(&'static str, SequenceOp, End)];
     /// The names of the operations, in the order of `WORDS`.
     const FUNCTIONS: &'static [&'static str];
@@ -29,7 +33,7 @@ pub enum End {
     Back,
 }
 
-/// The effect of an operation at one end.
+/// The action of an operation at one end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SequenceOp {
     /// Adds an element.
@@ -40,7 +44,7 @@ pub enum SequenceOp {
     Look,
 }
 
-/// A sequence.
+/// The specification of a sequence of the `SequenceKind` `W`.
 #[derive(Clone, Debug)]
 pub struct Sequence<W> {
     /// The initial elements, from front to back.
@@ -124,9 +128,11 @@ impl<W: SequenceKind> Specification for Sequence<W> {
         self.initial.clone()
     }
 
+    /// Returns the state after a call, or `None` if the call cannot have this response in `state`.
+    /// `returned` is `None` if the response is unknown.
     fn advance(
         &self,
-        mut after: VecDeque<Value>,
+        mut state: VecDeque<Value>,
         call: &SequenceCall,
         returned: Option<&SequenceReturn>,
     ) -> Option<VecDeque<Value>> {
@@ -134,17 +140,17 @@ impl<W: SequenceKind> Specification for Sequence<W> {
         use SequenceReturn::{Done, Found};
         match (call, returned) {
             (Put(end, element), None | Some(Done)) => {
-                end.put_into(&mut after, element.clone());
-                Some(after)
+                end.put_into(&mut state, element.clone());
+                Some(state)
             }
             (Take(end), None | Some(Found(_))) => {
-                let taken = end.take_from(&mut after);
-                let is_ok = returned.is_none_or(|it| *it == Found(taken));
-                is_ok.then_some(after)
+                let taken = end.take_from(&mut state);
+                let fits_response = returned.is_none_or(|it| *it == Found(taken));
+                fits_response.then_some(state)
             }
-            (Look(_), None) => Some(after),
+            (Look(_), None) => Some(state),
             (Look(end), Some(Found(found))) => {
-                (end.peek_at(&after) == found.as_ref()).then_some(after)
+                (end.peek_at(&state) == found.as_ref()).then_some(state)
             }
             (Put(..), Some(Found(_))) | (Take(_) | Look(_), Some(Done)) => None,
         }
@@ -189,8 +195,8 @@ impl<W: SequenceKind> Recorded for Sequence<W> {
     }
 
     fn call(&self, asked: RawCall<'_>) -> Result<SequenceCall, String> {
-        let word = self.words.iter().find(|(f, ..)| *f == asked.f);
-        let &(_, op, end) = word.ok_or_else(|| unknown_op(asked, self.functions))?;
+        let row = self.words.iter().find(|(name, ..)| *name == asked.f);
+        let &(_, op, end) = row.ok_or_else(|| unknown_op(asked, self.functions))?;
         Ok(match op {
             SequenceOp::Put => SequenceCall::Put(end, element(asked.argument)?),
             SequenceOp::Take => SequenceCall::Take(end),

@@ -1,15 +1,19 @@
-//! A register that counts its writes, like a key in etcd.
+//! The sequential specification of a register that counts its writes, like a key in etcd. Each
+//! successful write and cas raises the version by 1. At first the version is 0 and the value null,
+//! unless the history's header gives another `[version, value]`.
 //!
-//! | operation | argument | answer |
-//! |---|---|---|
-//! | `read` | null or `[null, null]` | `[version, value]`, with null for an unknown version; null: never written |
-//! | `write` | the value, or `[null, value]` | `[version, value]` with the new version; null, true, or the argument if it is not returned |
-//! | `cas` | `[expected version, value]`: writes if the version matches | the new version, by itself or as `[version, value]`; null, true, or the argument; false: another version |
-//! | `cas` | `[null, [old, new]]`: writes `new` if the value is `old` | `[version, [old, new]]`, or as above |
+//! A call may have several forms of response:
 //!
-//! Each successful write and cas raises the version by 1. At first it is 0 with the value null, or
-//! the header's `[version, value]`. A write or a cas that does not report its new version returns
-//! null, true, or its argument.
+//! | operation | argument | response | meaning |
+//! |---|---|---|---|
+//! | `read` | ignored | `[4, x]` | the register holds `x` at version 4 |
+//! | | | `[null, x]` | it holds `x`, at an unknown version |
+//! | | | null | it has its initial state |
+//! | `write` | `x` or `[null, x]` | `[5, x]` | `x` was written as version 5 |
+//! | `cas` by version | `[4, x]` | `[5, x]` or `5` | the version was 4, and `x` was written as version 5 |
+//! | `cas` by value | `[null, [old, x]]` | `[5, [old, x]]` or `5` | the value was `old`, and `x` was written as version 5 |
+//! | either `cas` | | false | the condition did not hold |
+//! | `write`, either `cas` | | null, true, or the argument | success, without the new version |
 //!
 //! The argument `[null, x]` of a write means the value `x`. So to write the list `[null, 5]`
 //! itself, pass `[null, [null, 5]]`.
@@ -88,8 +92,9 @@ impl VersionedValue {
 }
 
 impl VersionedCall {
-    /// Returns the new state, or `None` if the call is a read or its condition does not hold.
-    fn apply(&self, state: &VersionedValue) -> Option<VersionedValue> {
+    /// Returns the state that the call writes, or `None` if it writes nothing: it is a read, or a
+    /// cas whose condition does not hold.
+    fn written_state(&self, state: &VersionedValue) -> Option<VersionedValue> {
         let (holds, value) = match self {
             VersionedCall::Read => return None,
             VersionedCall::Write(value) => (true, value),
@@ -117,9 +122,9 @@ impl Specification for VersionedRegister {
     ) -> Option<VersionedValue> {
         use VersionedCall::{CasValue, CasVersion, Read, Write};
         use VersionedReturn::{At, Done, Mismatch, Seen};
-        let written = call.apply(state);
+        let written = call.written_state(state);
         match (call, returned) {
-            // The outcome is unknown, so any response is possible.
+            // The response is unknown, so it contradicts no state.
             (_, None) => Some(written.unwrap_or_else(|| state.clone())),
             (Read, Some(Seen { version, value })) => {
                 let same = version.is_none_or(|version| version == state.version);
@@ -157,8 +162,8 @@ impl Specification for VersionedRegister {
             (Read, _) | (CasVersion { .. } | CasValue { .. }, Some(Mismatch)) => {
                 Effect::Observe(None)
             }
-            // A call of unknown outcome is always possible, because a cas that does not match just
-            // changes nothing.
+            // A call with an unknown response is always possible, because a cas that does not match
+            // just changes nothing.
             (_, None) | (Write(_), Some(Done)) => Effect::Total,
             // The new version and the old value identify the state before the cas exactly.
             (CasValue { from, to }, Some(At(version @ 1..))) => Effect::change(
@@ -227,6 +232,7 @@ impl Recorded for VersionedRegister {
         }))
     }
 
+    /// Returns the response that a cas stands for if the history records it as failed.
     fn refused(&self, call: &VersionedCall) -> Option<VersionedReturn> {
         let is_cas = !matches!(call, VersionedCall::Read | VersionedCall::Write(_));
         is_cas.then_some(VersionedReturn::Mismatch)
@@ -273,30 +279,33 @@ impl VersionedRegister {
     }
 }
 
-/// Parses the response of a call that writes. The response may repeat the argument `asked`, by
-/// itself or after a version. `expects` is the version that a cas expected, if any.
+/// Parses the response of a successful write or cas.
+///
+/// `payload` is the argument without its version: the new value, or `[old, new]` for a cas by
+/// value. `cas_version` is the version that a cas by version expected.
 fn parse_write(
-    value: &Value,
-    asked: &Value,
-    expects: Option<u64>,
+    response: &Value,
+    payload: &Value,
+    cas_version: Option<u64>,
 ) -> Result<VersionedReturn, String> {
-    let version = "a version from 0";
-    Ok(match value {
+    let parse_version = |number: &Value| natural(number, "a version from 0");
+    Ok(match response {
         Value::Null | Value::Bool(true) => VersionedReturn::Done,
-        _ if value == asked && expects.is_none() => VersionedReturn::Done,
-        Value::List(pair) if pair.len() == 2 && pair[1] == *asked => match &pair[0] {
+        _ if response == payload && cas_version.is_none() => VersionedReturn::Done,
+        Value::List(pair) if pair.len() == 2 && pair[1] == *payload => match &pair[0] {
             Value::Null => VersionedReturn::Done,
             // The response only repeats the argument, so this is not the new version.
-            found if expects == Some(natural(found, version)?) => VersionedReturn::Done,
-            found => VersionedReturn::At(natural(found, version)?),
+            found if cas_version == Some(parse_version(found)?) => VersionedReturn::Done,
+            found => VersionedReturn::At(parse_version(found)?),
         },
-        // A number that is not the argument must be the version.
-        Value::Int(_) if expects.is_some() || !matches!(asked, Value::Int(_)) => {
-            VersionedReturn::At(natural(value, version)?)
+        // A bare number is the new version, unless it could be a wrong repetition of the argument.
+        // So `write 1 -> 2` is refused.
+        Value::Int(_) if cas_version.is_some() || !matches!(payload, Value::Int(_)) => {
+            VersionedReturn::At(parse_version(response)?)
         }
         _ => {
-            let expected = format!("null, true or [version, {asked}]");
-            return Err(format!("{expected}, found {value}"));
+            let expected = format!("null, true or [version, {payload}]");
+            return Err(format!("{expected}, found {response}"));
         }
     })
 }

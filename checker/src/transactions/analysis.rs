@@ -13,6 +13,12 @@
 //!    cycle may exist. Only then is the full graph built.
 //! 3. The rules of some levels that the graph does not express.
 //! 4. If the order of some versions is unknown, a search for one (`search_order`).
+//!
+//! Steps 2 to 4 are in `check_dependencies`. Two callers add step 1: `check_level` builds a report
+//! with a witness, and `holds` only decides, for the list of all levels.
+//!
+//! Two reads of a list may fit no single order of its appends, as `[1, 2]` and `[2, 1]` do. The
+//! versions then have the flag `is_broken`, and there is no graph, so only step 1 can decide.
 
 use std::cell::OnceCell;
 
@@ -68,7 +74,8 @@ impl DuplicateAppend {
 pub(super) enum LevelResult {
     Holds,
     Broken(Evidence),
-    /// The level is undecided. Holds the limit that was reached, if any.
+    /// The level is undecided. Holds the limit that ended the search, if any. There is none if, for
+    /// example, no search was asked for, there is no graph, or the solver lacks this level.
     Open(Option<Limit>),
 }
 
@@ -104,11 +111,12 @@ impl<'a> Analysis<'a> {
             self.cyclic_part(ExtraOrder::Time);
         }
 
-        // Check the plain level of each guarantee first: a violation of it also settles its strong
-        // variants. `Level::ALL` has three variants of each guarantee in a row, so every third
-        // entry visits each guarantee once, from the last to the first.
+        // `Level::ALL` has three variants of each guarantee in a row, so every third entry visits
+        // each guarantee once, from the last to the first.
         let guarantees = Level::ALL.into_iter().rev().step_by(3);
         for Level { guarantee, .. } in guarantees {
+            // Check the weakest and the strongest variant first. If the weakest is violated, or the
+            // strongest holds, the one in between needs no check.
             for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
                 let level = Level::new(guarantee, keeps_to);
                 if levels.holds(level).is_none()
@@ -121,7 +129,9 @@ impl<'a> Analysis<'a> {
         levels
     }
 
-    /// Returns the versions, or `None` if they may already violate `level`.
+    /// Returns the versions, for a caller that wants to prove `level` with an order of them.
+    /// Returns `None` if an anomaly or a cycle may violate the level, so that there may be no such
+    /// order.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
         if !self.has_no_forbidden_finding(level) || versions.is_broken || self.may_have_cycle(level)
@@ -189,7 +199,8 @@ impl<'a> Analysis<'a> {
         if !self.has_no_forbidden_finding(level) {
             return Some(false);
         }
-        match self.check_cycles(level, Some(budget), false) {
+        let needs_evidence = false;
+        match self.check_dependencies(level, Some(budget), needs_evidence) {
             LevelResult::Holds => Some(true),
             LevelResult::Broken(..) => Some(false),
             LevelResult::Open(_) => None,
@@ -202,7 +213,8 @@ impl<'a> Analysis<'a> {
         let finding = findings.forbidden_at(level.guarantee);
         // An anomaly settles the verdict, so a search would add nothing.
         let budget = if finding.is_some() { None } else { budget };
-        let found = self.check_cycles(level, budget, true);
+        let needs_evidence = true;
+        let found = self.check_dependencies(level, budget, needs_evidence);
 
         let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|it| it.anomaly).collect();
         let mut unordered_keys = self.versions.unordered_keys(level);
@@ -236,13 +248,13 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Checks a level, apart from the anomalies that are not cycles. If `explains` is false, the
-    /// evidence may be empty.
-    fn check_cycles(
+    /// Checks a level, apart from the anomalies that are not cycles. If `needs_evidence` is false,
+    /// the evidence may be empty.
+    fn check_dependencies(
         &self,
         level: Level,
         budget: Option<&Budget<'_>>,
-        explains: bool,
+        needs_evidence: bool,
     ) -> LevelResult {
         let versions = &self.versions;
         // Reads contradict each other, so there is no version order to build a graph from.
@@ -255,7 +267,7 @@ impl<'a> Analysis<'a> {
         if self.may_have_cycle(level) {
             // For these guarantees, the kinds of the edges in the outline already decide whether a
             // cycle is forbidden. The caller needs no witness, so skip the full graph.
-            if !explains && cycles::is_decided_by_kinds(level.guarantee) {
+            if !needs_evidence && cycles::is_decided_by_kinds(level.guarantee) {
                 return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
             let mut graph = self.cyclic_part(level.keeps_to).graph.clone();
@@ -279,7 +291,7 @@ impl<'a> Analysis<'a> {
             }
             MonotonicAtomicView | ReadAtomic | Causal => {
                 let scope = self.scope_of_visibility(level.keeps_to);
-                match visible::find(versions, scope, level, explains) {
+                match visible::find(versions, scope, level, needs_evidence) {
                     LevelResult::Open(_) => is_undecided = true,
                     found => return found,
                 }
@@ -308,9 +320,9 @@ impl<'a> Analysis<'a> {
         let (level_for_guess, level_for_solver) = match level.guarantee {
             Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
             UpdateSerializable => (level, at(Serializable)),
-            // The solver cannot search for these levels. Parallel snapshot isolation is one of them
-            // and implies the others, so it is the easier test for a guess. Snapshot isolation
-            // implies that in turn, and the solver supports it.
+            // The solver cannot search for the remaining levels, so try to prove a stronger one.
+            // Parallel snapshot isolation is the strongest of them, so a guess that satisfies it
+            // proves them all. The solver must go further, to snapshot isolation.
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
         if self.has_no_forbidden_finding(level_for_guess)
@@ -401,11 +413,12 @@ pub(crate) fn analyze<'a>(
     options: &Options,
     budget: &Budget<'_>,
 ) -> Result<(Report, Option<Analysis<'a>>), DuplicateAppend> {
-    // The versions take as much memory as the transactions, and so does a graph.
+    // The versions take about as much memory as the transactions, and so does a graph.
     let has_room = |parts: usize| budget.share().resize(parts * all.bytes());
-    if has_room(2) {
+    let (with_versions, with_graph) = (2, 3);
+    if has_room(with_versions) {
         let analysis = Analysis::of(all, options.nil)?;
-        if has_room(3) {
+        if has_room(with_graph) {
             let report = analysis.check_level(options.level, Some(budget));
             return Ok((report, Some(analysis)));
         }

@@ -279,7 +279,7 @@ fn declared_balances(
 /// history.
 fn infer_balances(operations: &[Operation]) -> BTreeMap<String, i64> {
     let mut accounts = BTreeMap::new();
-    let mut first = u64::MAX;
+    let mut earliest_completion = u64::MAX;
     for operation in operations {
         if let Value::Map(parts) = &operation.argument {
             for account in ["from", "to"].iter().filter_map(|end| parts.get(*end)) {
@@ -291,12 +291,13 @@ fn infer_balances(operations: &[Operation]) -> BTreeMap<String, i64> {
             continue;
         };
         let completed = operation.completed.unwrap_or(u64::MAX);
-        let is_first = completed < first;
+        let is_first = completed < earliest_completion;
         // This read completed earlier than all reads so far, so its balances replace theirs.
         if is_first {
-            first = completed;
+            earliest_completion = completed;
             accounts.values_mut().for_each(|balance| *balance = 0);
         }
+        // Any read adds its accounts, but only the earliest gives them their balances.
         for (account, balance) in found {
             let held = accounts.entry(account.clone()).or_insert(0);
             if is_first {

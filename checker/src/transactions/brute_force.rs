@@ -9,6 +9,13 @@
 //! to all later ones of its key, `wr` to its readers, and `rw` from its readers to all later
 //! versions. Ordering more pairs only adds to these relations. So a partial order that violates the
 //! level cannot be completed, and a pair that fits only one way round needs no branch.
+//!
+//! `search` builds a `VersionOrder` by backtracking:
+//!
+//! 1. It gives up on a branch whose relations (`dependencies`) violate the level (`is_broken`).
+//! 2. It chooses the writer of each read. There may be several if a value was written twice.
+//! 3. It tries one obvious order of all remaining writes (`complete_order`).
+//! 4. If that fails, it orders the writers of each key pair by pair (`order_pairs`).
 
 use tribunal_histories::transactions::Transactions;
 
@@ -79,6 +86,13 @@ fn extra_order(all: &Transactions, txn_numbers: &[u32], keeps_to: ExtraOrder) ->
     before
 }
 
+/// The origin of a value that was read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Initial,
+    Txn(usize),
+}
+
 /// A read of a key.
 struct SmallRead {
     /// The position of the read among all *micro-operations*: the reads and writes of all
@@ -86,17 +100,18 @@ struct SmallRead {
     place: u32,
     txn: usize,
     key: usize,
-    /// The possible writers of the value that was read; `None` for the initial value.
-    writers: Vec<Option<usize>>,
+    /// The possible sources of the value that was read.
+    sources: Vec<Source>,
 }
 
-/// A partial order of each key's writers (`later`), and the writer that was chosen for each read so
-/// far (`read_from`).
+/// The decisions of the search so far.
 #[derive(Clone)]
 struct VersionOrder {
+    /// For each key, a partial order of its writers: `later[key][txn]` has those that write it
+    /// after `txn`.
     later: Vec<Relation>,
-    /// By read: `None` until a writer is chosen, and `Some(None)` for the initial value.
-    read_from: Vec<Option<Option<usize>>>,
+    /// For each read, its source, once that is chosen.
+    read_from: Vec<Option<Source>>,
 }
 
 /// A few transactions, and the level to check.
@@ -110,7 +125,8 @@ pub(super) struct SmallHistory {
     /// The writers of each key.
     writers: Vec<TxnSet>,
     reads: Vec<SmallRead>,
-    /// The known order of each key's writers.
+    /// The order of each key's writers, as far as the history shows it. The search begins with
+    /// this.
     later: Vec<Relation>,
 }
 
@@ -149,20 +165,30 @@ impl SmallHistory {
     /// Adds the writers of the next key, and their order as far as reads of a list show it.
     fn add_writers(&mut self, versions: &VersionIndex<'_>, key: u32) {
         let writes = versions.writes[versions.writes_of(key)].iter();
-        let last = writes.filter(|write| write.is_final);
-        let last = last.filter_map(|write| Some((self.index_of(write.txn)?, write.position)));
-        let last: Vec<(usize, u32)> = last.collect();
-        self.writers
-            .push(last.iter().fold(0, |all, (txn, _)| all | 1 << txn));
+        // Only a transaction's last write to the key makes a version.
+        let last_writes = writes.filter(|write| write.is_final);
+        let positions: Vec<(usize, u32)> = last_writes
+            .filter_map(|write| Some((self.index_of(write.txn)?, write.position)))
+            .collect();
+        let writers = positions.iter().fold(0, |set, (txn, _)| set | 1 << txn);
+        self.writers.push(writers);
 
-        let mut known = vec![0; self.txn_numbers.len()];
+        // An append that no read returned has the highest position, so it follows all that were
+        // read.
+        let mut later = vec![0; self.txn_numbers.len()];
         if versions.all.is_list(key) {
-            for &(one, position) in &last {
-                let after = last.iter().filter(|(_, other)| position < *other);
-                known[one] = after.fold(0, |all, (other, _)| all | 1 << other);
+            for &(txn, position) in &positions {
+                let after = positions.iter().filter(|(_, other)| position < *other);
+                later[txn] = after.fold(0, |set, (other, _)| set | 1 << other);
             }
         }
-        self.later.push(known);
+        self.later.push(later);
+    }
+
+    /// Returns the transaction of the write with this index in `versions.writes`.
+    fn source_of(&self, versions: &VersionIndex<'_>, write: u32) -> Source {
+        let txn = self.index_of(versions.writes[write as usize].txn);
+        txn.map_or(Source::Initial, Source::Txn)
     }
 
     fn add_reads(&mut self, versions: &VersionIndex<'_>, key: u32) {
@@ -170,33 +196,32 @@ impl SmallHistory {
         // A read is *sound* if its version is known, and is one that it could have returned. The
         // others are anomalies by themselves, or are ambiguous and added below.
         for read in reads.filter(|read| read.is_sound) {
-            let writer = match read.version {
-                INITIAL => None,
-                write => self.index_of(versions.writes[write as usize].txn),
+            let source = match read.version {
+                INITIAL => Source::Initial,
+                write => self.source_of(versions, write),
             };
-            self.add_read(versions.all, read.place, vec![writer]);
+            self.add_read(versions.all, read.place, vec![source]);
         }
 
         // An ambiguous read has several possible writers.
         for read in versions.ambiguous(key) {
-            let writer = |&write: &u32| self.index_of(versions.writes[write as usize].txn);
-            let mut writers: Vec<_> = read.writes.iter().map(writer).collect();
-            // The read may also have returned the initial value.
+            let source = |&write: &u32| self.source_of(versions, write);
+            let mut sources: Vec<_> = read.writes.iter().map(source).collect();
             if read.may_be_first {
-                writers.push(None);
+                sources.push(Source::Initial);
             }
-            self.add_read(versions.all, read.place, writers);
+            self.add_read(versions.all, read.place, sources);
         }
     }
 
-    fn add_read(&mut self, all: &Transactions, place: u32, writers: Vec<Option<usize>>) {
+    fn add_read(&mut self, all: &Transactions, place: u32, sources: Vec<Source>) {
         if let Some(txn) = self.index_of(all.txn_of(place)) {
             let key = all.micros[place as usize].key as usize;
             self.reads.push(SmallRead {
                 place,
                 txn,
                 key,
-                writers,
+                sources,
             });
         }
     }
@@ -210,33 +235,35 @@ impl SmallHistory {
         self.search(order, may_run)
     }
 
-    /// Removes one transaction after another while the rest still has no order, and returns the
-    /// rest.
+    /// Shrinks a history that violates the level to a counterexample, and returns the numbers of
+    /// its transactions. Tries to remove each transaction, and keeps it only if the violation needs
+    /// it.
     pub(super) fn blamed(mut self, may_run: &mut dyn FnMut() -> bool) -> Vec<u32> {
-        let mut left: Vec<u32> = self.txn_numbers.clone();
+        let mut remaining: Vec<u32> = self.txn_numbers.clone();
         for txn in 0..self.txn_numbers.len() {
             // Remove the transaction, with its own reads and all reads that may have seen it.
             let (before, writers) = (self.before.clone(), self.writers.clone());
             self.before.iter_mut().for_each(|row| *row &= !(1 << txn));
             self.before[txn] = 0;
-            self.writers.iter_mut().for_each(|all| *all &= !(1 << txn));
-            let is_about = |read: &SmallRead| read.txn == txn || read.writers.contains(&Some(txn));
+            self.writers.iter_mut().for_each(|set| *set &= !(1 << txn));
+            let involves_txn =
+                |read: &SmallRead| read.txn == txn || read.sources.contains(&Source::Txn(txn));
             let reads = std::mem::take(&mut self.reads);
-            let (without, rest) = reads.into_iter().partition(is_about);
+            let (removed_reads, rest) = reads.into_iter().partition(involves_txn);
             self.reads = rest;
 
             if self.holds(may_run) == Some(false) {
-                left.retain(|it| *it != self.txn_numbers[txn]);
+                remaining.retain(|it| *it != self.txn_numbers[txn]);
                 continue;
             }
 
             // The violation needs this transaction, so it is put back.
-            let mut reads: Vec<SmallRead> = without;
+            let mut reads: Vec<SmallRead> = removed_reads;
             reads.append(&mut self.reads);
             reads.sort_unstable_by_key(|read| read.place);
             (self.before, self.writers, self.reads) = (before, writers, reads);
         }
-        left
+        remaining
     }
 
     /// Decides whether a partial order can be completed; `None` if a limit was reached.
@@ -249,12 +276,12 @@ impl SmallHistory {
             return Some(false);
         }
 
-        // First choose a writer for every read.
-        let is_open = |read: &usize| order.read_from[*read].is_none();
-        if let Some(read) = (0..self.reads.len()).find(is_open) {
-            for &writer in &self.reads[read].writers {
+        // First choose a source for every read.
+        let lacks_source = |read: &usize| order.read_from[*read].is_none();
+        if let Some(read) = (0..self.reads.len()).find(lacks_source) {
+            for &source in &self.reads[read].sources {
                 let mut next = order.clone();
-                next.read_from[read] = Some(writer);
+                next.read_from[read] = Some(source);
                 if self.search(next, may_run)? {
                     return Some(true);
                 }
@@ -277,11 +304,12 @@ impl SmallHistory {
         mut order: VersionOrder,
         may_run: &mut dyn FnMut() -> bool,
     ) -> Option<bool> {
-        let mut open = None;
+        // The two orders that result from the first pair that fits both ways.
+        let mut branches = None;
         let mut changed = true;
         // Ordering one pair can force another, so repeat until nothing changes.
         while std::mem::take(&mut changed) {
-            open = None;
+            branches = None;
             for (key, one, other) in self.writer_pairs() {
                 if !order.is_open(key, one, other) {
                     continue;
@@ -294,17 +322,17 @@ impl SmallHistory {
                 let is_wrong = |way| self.is_broken(&self.dependencies(way));
                 match ways.each_ref().map(is_wrong) {
                     [true, true] => return Some(false),
-                    [false, false] => open = open.or(Some(ways)),
-                    [is_wrong, _] => {
+                    [false, false] => branches = branches.or(Some(ways)),
+                    [is_first_wrong, _] => {
                         let [first, second] = ways;
-                        order = if is_wrong { second } else { first };
+                        order = if is_first_wrong { second } else { first };
                         changed = true;
                     }
                 }
             }
         }
 
-        let Some(ways) = open else {
+        let Some(ways) = branches else {
             return Some(true);
         };
         for way in ways {
@@ -318,30 +346,35 @@ impl SmallHistory {
     /// Returns all pairs of writers of the same key, as `(key, one, other)`.
     fn writer_pairs(&self) -> impl Iterator<Item = (usize, usize, usize)> {
         let keys = self.writers.iter().copied().enumerate();
-        keys.flat_map(|(key, all)| {
-            set_bits(all).flat_map(move |one| {
-                let others = set_bits(all & !(1 << one)).filter(move |other| one < *other);
+        keys.flat_map(|(key, writers)| {
+            set_bits(writers).flat_map(move |one| {
+                let others = set_bits(writers & !(1 << one)).filter(move |other| one < *other);
                 others.map(move |other| (key, one, other))
             })
         })
     }
 
-    /// Completes an order so that it agrees with the known dependencies, if possible.
+    /// Guesses the rest of an order: sorts all transactions by their known dependencies, and lets
+    /// them write every key in that sequence. This also orders transactions that do not write the
+    /// key, which `dependencies` ignores.
     fn complete_order(&self, order: &VersionOrder, known: &Dependencies) -> VersionOrder {
-        let mut left: TxnSet = (0..self.txn_numbers.len()).fold(0, |all, txn| all | 1 << txn);
+        let mut remaining: TxnSet = (0..self.txn_numbers.len()).fold(0, |all, txn| all | 1 << txn);
         let mut order = order.clone();
         let dependencies = union(&known.wr, &known.ww);
         // Sort topologically. Prefer a transaction that no remaining `rw` edge leads to either.
-        while left != 0 {
+        while remaining != 0 {
             let is_first = |relation: &Relation, txn: usize| {
-                set_bits(left).all(|before| relation[before] >> txn & 1 == 0)
+                set_bits(remaining).all(|before| relation[before] >> txn & 1 == 0)
             };
-            let free = || set_bits(left).filter(|&txn| is_first(&dependencies, txn));
+            let free = || set_bits(remaining).filter(|&txn| is_first(&dependencies, txn));
             let best = free().find(|&txn| is_first(&known.rw, txn));
             let next = best.or_else(|| free().next());
             let Some(next) = next else { break };
-            left &= !(1 << next);
-            order.later.iter_mut().for_each(|later| later[next] |= left);
+            remaining &= !(1 << next);
+            order
+                .later
+                .iter_mut()
+                .for_each(|later| later[next] |= remaining);
         }
         order
     }
@@ -365,13 +398,17 @@ impl SmallHistory {
         // The transaction of the last read, and the writers that it has seen so far.
         let mut reader = None;
         let mut visible: TxnSet = 0;
-        for (read, writer) in self.reads.iter().zip(&order.read_from) {
-            let Some(writer) = *writer else { continue };
+        for (read, source) in self.reads.iter().zip(&order.read_from) {
+            let Some(source) = *source else { continue };
             let reader_bit: TxnSet = 1 << read.txn;
-            let all = self.writers[read.key];
+            let key_writers = self.writers[read.key];
             let later = &order.later[read.key];
-            // The read missed all other writers that come after its own writer.
-            let missed = writer.map_or(all, |writer| later[writer] & all) & !reader_bit;
+            // The read missed all other writers that come after its source.
+            let after_source = match source {
+                Source::Initial => key_writers,
+                Source::Txn(writer) => later[writer] & key_writers,
+            };
+            let missed = after_source & !reader_bit;
             known.rw[read.txn] |= missed;
 
             if reader.replace(read.txn) != Some(read.txn) {
@@ -380,13 +417,13 @@ impl SmallHistory {
             // An earlier read of this transaction returned a write of a transaction that it misses
             // now.
             known.misses_seen_writer |= missed & visible != 0;
-            if let Some(writer) = writer {
+            if let Source::Txn(writer) = source {
                 known.wr[writer] |= reader_bit;
                 visible |= 1 << writer;
             }
 
             // An update is lost if the reader writes the key too, after a write that it missed.
-            let reader_writes_key = all & reader_bit != 0;
+            let reader_writes_key = key_writers & reader_bit != 0;
             let precedes_reader = |writer: usize| later[writer] & reader_bit != 0;
             known.has_lost_update |= reader_writes_key && set_bits(missed).any(precedes_reader);
         }

@@ -10,6 +10,11 @@
 //! like snapshot isolation, but allows lost updates, so overlapping transactions may write the same
 //! key. A level may also require the order to follow each client's session, or both sessions and
 //! real time (`keeps_to`).
+//!
+//! `Analysis::certificate` finds an order, and `Certificate::check` replays one. `Replay` checks
+//! the rules on the order of steps, and `ReplayStore` executes the reads and writes. A *step* is a
+//! position in the order. A certificate names a transaction by the index of its invocation in the
+//! history. The replay uses its *number*, which is its position in the list of all transactions.
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -50,8 +55,8 @@ impl Analysis<'_> {
         };
 
         // With snapshots, each transaction is two vertices of the order.
-        let halves = 1 + u32::from(level.guarantee.has_snapshots());
-        let txns = order.iter().map(|&vertex| vertex / halves);
+        let vertices_per_txn = 1 + u32::from(level.guarantee.has_snapshots());
+        let txns = order.iter().map(|&vertex| vertex / vertices_per_txn);
         // Leave out the aborted transactions, and those of unknown outcome that no other one read.
         let took_effect = txns.filter(|&txn| versions.took_effect[txn as usize]);
         let order = took_effect.map(|txn| versions.all.txns[txn as usize].invoked);
@@ -82,13 +87,13 @@ impl Certificate {
         let numbers: FxHashMap<u64, usize> = numbers.collect();
 
         let mut replay = Replay::new(all, nil, self.level);
-        for (now, index) in self.order.iter().enumerate() {
-            let result = match numbers.get(index) {
-                Some(&number) => replay.step(number, now),
+        for (step_number, invocation) in self.order.iter().enumerate() {
+            let result = match numbers.get(invocation) {
+                Some(&number) => replay.step(number, step_number),
                 // The certificate names an event that is not the invocation of a transaction.
                 None => Err("there is none that began there".to_owned()),
             };
-            result.map_err(|why| format!("transaction {index}, step {now}: {why}"))?;
+            result.map_err(|why| format!("transaction {invocation}, step {step_number}: {why}"))?;
         }
 
         // The order must contain every committed transaction.
@@ -108,7 +113,7 @@ struct Replay<'a> {
     begun: Vec<Option<usize>>,
     has_ended: Vec<bool>,
     /// By client, the transaction that began last.
-    last: Vec<Option<usize>>,
+    latest_of_client: Vec<Option<usize>>,
     /// The latest invocation among the transactions that have begun.
     latest_invocation: u64,
 }
@@ -125,31 +130,33 @@ impl<'a> Replay<'a> {
             level,
             begun: vec![None; all.txns.len()],
             has_ended: vec![false; all.txns.len()],
-            last: vec![None; all.clients.len()],
+            latest_of_client: vec![None; all.clients.len()],
             latest_invocation: 0,
         }
     }
 
     /// Begins or commits a transaction. At a level without snapshots, one step does both.
-    fn step(&mut self, number: usize, now: usize) -> Result<(), String> {
-        if let Some(since) = self.begun[number] {
-            return self.commit(number, since, now);
+    fn step(&mut self, number: usize, step_number: usize) -> Result<(), String> {
+        if let Some(snapshot_step) = self.begun[number] {
+            return self.commit(number, snapshot_step, step_number);
         }
-        self.begin(number, now)?;
+        self.begin(number, step_number)?;
         if !self.level.guarantee.has_snapshots() {
-            self.commit(number, now, now)?;
+            self.commit(number, step_number, step_number)?;
         }
         Ok(())
     }
 
-    fn begin(&mut self, number: usize, now: usize) -> Result<(), String> {
+    fn begin(&mut self, number: usize, step_number: usize) -> Result<(), String> {
         let txn = &self.store.all.txns[number];
-        self.begun[number] = Some(now);
+        self.begun[number] = Some(step_number);
         self.latest_invocation = self.latest_invocation.max(txn.invoked);
 
-        let before = self.last[txn.process as usize].replace(number);
-        // Transactions are numbered in order of invocation.
-        let follows_session = before.is_none_or(|before| before < number && self.has_ended[before]);
+        let previous = self.latest_of_client[txn.process as usize].replace(number);
+        // Transactions are numbered in order of invocation. So the client's previous transaction in
+        // this order must have a lower number, and must have committed.
+        let follows_session =
+            previous.is_none_or(|previous| previous < number && self.has_ended[previous]);
         let must_follow_session = self.level.keeps_to >= ExtraOrder::Sessions;
         if must_follow_session && !follows_session {
             return Err("it comes before what its client did before".to_owned());
@@ -157,13 +164,18 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    fn commit(&mut self, number: usize, since: usize, now: usize) -> Result<(), String> {
+    fn commit(
+        &mut self,
+        number: usize,
+        snapshot_step: usize,
+        step_number: usize,
+    ) -> Result<(), String> {
         let txn = &self.store.all.txns[number];
         if std::mem::replace(&mut self.has_ended[number], true) {
             return Err("it has taken effect before".to_owned());
         }
-        // The order has already begun a transaction that was really invoked after this one had
-        // completed. That contradicts real time.
+        // Real time requires this commit to come before every transaction that was invoked after it
+        // had completed. The commit is late if the order has begun such a transaction already.
         let is_late = super::commit_event(txn).is_some_and(|at| at < self.latest_invocation);
         if self.level.keeps_to == ExtraOrder::Time && is_late {
             return Err("it had completed before another began that comes first".to_owned());
@@ -171,21 +183,23 @@ impl<'a> Replay<'a> {
         if txn.fate == TxnOutcome::Aborted {
             return Err("it was aborted".to_owned());
         }
-        self.store.apply(number as u32, since, now)
+        self.store.apply(number as u32, snapshot_step, step_number)
     }
 }
 
 impl ReplayStore<'_> {
-    /// Runs a transaction that reads the snapshot of step `since`, and writes at step `now`.
-    fn apply(&mut self, txn: u32, since: usize, now: usize) -> Result<(), String> {
+    /// Runs a transaction that reads the snapshot of step `snapshot_step`, and writes at step
+    /// `step_number`.
+    fn apply(&mut self, txn: u32, snapshot_step: usize, step_number: usize) -> Result<(), String> {
         let all = self.all;
         let mut own_writes: Vec<(u32, Atom)> = Vec::new();
-        // A *micro-operation* is one read or write of the transaction, and `place` is its index.
-        for place in all.micros_of(txn) {
-            let key = all.micros[place as usize].key;
+        // A *micro-operation* is one read or write of the transaction.
+        for micro in all.micros_of(txn) {
+            let key = all.micros[micro as usize].key;
             let versions = &self.versions_by_key[key as usize];
-            let visible = versions.partition_point(|&(step, _)| step <= since);
-            let seen = match all.does(place) {
+            // The number of versions in the snapshot.
+            let visible = versions.partition_point(|&(step, _)| step <= snapshot_step);
+            let seen = match all.does(micro) {
                 // First committer wins: another transaction wrote the key after this snapshot.
                 MicroEffect::Writes(_) if visible < versions.len() && !self.may_overlap => {
                     return Err(format!("{} was written meanwhile", all.name(key)));
@@ -215,12 +229,12 @@ impl ReplayStore<'_> {
                 ReadResult::Value(value) => visible_values.last().unwrap_or(all.initial) == value,
             };
             if !is_right {
-                return Err(format!("{} finds something else", all.shown(place)));
+                return Err(format!("{} finds something else", all.shown(micro)));
             }
         }
 
         for (key, value) in own_writes {
-            self.versions_by_key[key as usize].push((now, value));
+            self.versions_by_key[key as usize].push((step_number, value));
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
-//! Finds a cycle that a level forbids: of the simplest kind that the graph has, and as short as
-//! possible.
+//! Finds a cycle that an isolation level forbids in the dependency graph of a history: of the
+//! simplest kind that the graph has, and as short as possible. `may_exist` is a quick test, `find`
+//! returns the cycle, and `classify` names its anomaly.
 //!
 //! For example, a graph has the cycles `wr, wr` (G1c) and `wr, rw` (G-single). The first is the
 //! witness at read committed and all stronger levels. Read uncommitted allows both.
@@ -9,9 +10,10 @@
 //! of the kind that defines it, and search for a path *back* from its target to its source.
 //!
 //! For most kinds, strongly connected components show in linear time whether such a cycle exists.
-//! They cannot count edges, so G-single needs a search from each read-write edge. These searches
-//! are short, because they follow an order that is close to real time, and in which all other edges
-//! lead forward.
+//! A component does not show how many `rw` edges its cycles have, so G-single needs a search
+//! from each `rw` edge. By then, the other edges are known to have no cycle, so they have a
+//! topological order. A path back stays between the two ends of its closing edge in that order. The
+//! order is close to real time, so few transactions lie between them.
 //!
 //! The searches have a limit. When they reach it, the shortest cycle so far is the witness, and a
 //! cycle with several read-write edges may be reported though there is one with a single one. The
@@ -184,6 +186,9 @@ fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> Cycl
         return single;
     }
 
+    // The search for G-single may have ended at its limit. Nothing is missed then, because the
+    // searches below also find cycles with one read-write edge.
+
     // Update serializability requires the updates to be serializable together with any one
     // read-only transaction (Adya 1999, PL-3U). So a forbidden cycle has at most one `RO` edge.
     if guarantee == UpdateSerializable {
@@ -281,8 +286,11 @@ struct CycleSearch<'a> {
     ranks: Option<Vec<u32>>,
     /// By vertex, the last search that reached it.
     reached: Vec<BfsEntry>,
+    /// The number of the current search. Older entries in `reached` are ignored, so that list never
+    /// has to be cleared.
     searches: u32,
-    visited: u64,
+    /// The number of edges that all searches have visited, for `EDGES_MAX`.
+    edges_visited: u64,
 }
 
 /// Records that search number `search` reached a vertex at `distance`, through the edge `by`.
@@ -302,7 +310,7 @@ impl<'a> CycleSearch<'a> {
             ranks,
             reached: vec![BfsEntry::default(); graph.vertices() as usize],
             searches: 0,
-            visited: 0,
+            edges_visited: 0,
         }
     }
 
@@ -324,7 +332,7 @@ impl<'a> CycleSearch<'a> {
             if length <= 2 {
                 break;
             }
-            if self.visited > EDGES_MAX {
+            if self.edges_visited > EDGES_MAX {
                 return best.map_or(CycleResult::Ended, CycleResult::Cycle);
             }
         }
@@ -349,7 +357,7 @@ impl<'a> CycleSearch<'a> {
                 return Some(distance);
             }
             for at in self.graph.edges_from(vertex) {
-                self.visited += 1;
+                self.edges_visited += 1;
                 let Edge { to, kind, .. } = self.graph.edges[at as usize];
                 let weight = self.weight(to);
                 let is_worth_following = kind & self.back != 0
@@ -377,6 +385,7 @@ impl<'a> CycleSearch<'a> {
         u32::from(self.graph.is_transaction(vertex))
     }
 
+    /// Returns whether the current search has not yet reached `vertex` within this distance.
     fn is_nearer(&self, vertex: u32, distance: u32) -> bool {
         let reached = self.reached[vertex as usize];
         reached.search != self.searches || distance < reached.distance

@@ -1,10 +1,17 @@
-//! Explains a dependency cycle in sentences, for the witness of an anomaly.
+//! Explains a dependency cycle in sentences, for the counterexample of an anomaly. A write skew
+//! gets these two:
+//!
+//! ```text
+//! T1 read 0 from key x and missed 1, which T2 wrote
+//! T2 read 0 from key y and missed 2, which T1 wrote
+//! ```
 //!
 //! A *step* leads from one transaction to the next. It may take several edges, because the graph
 //! also has junctions: vertices that only join edges.
 //!
 //! An edge leads `from` one vertex `to` another. Its `front` and `back` are the reads or writes,
-//! the *micro-operations*, that cause it at those two ends.
+//! the *micro-operations*, that cause it at those two ends. A micro-operation is given by its
+//! *place*: its position among those of the whole history.
 
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
@@ -32,15 +39,16 @@ pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> E
 /// The evidence for a cycle whose steps are known.
 pub(super) fn of_steps(all: &Transactions, anomaly: Anomaly, steps: &[CycleStep]) -> Evidence {
     let count = steps.len();
-    let explained = (0..).zip(steps).map(|(place, step)| {
-        let (one, other) = (place + 1, (place + 1) % count + 1);
-        explain(all, step, one, other)
+    let explained = (0..).zip(steps).map(|(index, step)| {
+        // The names count from T1, and the last step leads back to it.
+        let (from, to) = (index + 1, (index + 1) % count + 1);
+        explain(all, step, from, to)
     });
     let (links, why) = explained.unzip();
     Evidence {
         anomaly,
         why,
-        transactions: steps.iter().map(|[front, _]| front.from).collect(),
+        transactions: steps.iter().map(|[first, _]| first.from).collect(),
         links,
     }
 }
@@ -49,8 +57,8 @@ impl Evidence {
     /// Returns the number in the name of a transaction: T1, T2 and so on. Adds the transaction to
     /// the evidence if it is new.
     pub(super) fn label(&mut self, txn: u32) -> usize {
-        let place = self.transactions.iter().position(|&it| it == txn);
-        place.unwrap_or_else(|| {
+        let index = self.transactions.iter().position(|&it| it == txn);
+        index.unwrap_or_else(|| {
             self.transactions.push(txn);
             self.transactions.len() - 1
         }) + 1
@@ -59,8 +67,8 @@ impl Evidence {
     /// Adds the reason for each step of a path, unless the evidence already has it.
     pub(super) fn add_path(&mut self, all: &Transactions, graph: &TxnGraph, edges: &[Edge]) {
         for step in between_transactions(graph, edges) {
-            let (one, other) = (self.label(step[0].from), self.label(step[1].to));
-            let (_, sentence) = explain(all, &step, one, other);
+            let (from, to) = (self.label(step[0].from), self.label(step[1].to));
+            let (_, sentence) = explain(all, &step, from, to);
             if !self.why.contains(&sentence) {
                 self.why.push(sentence);
             }
@@ -70,28 +78,27 @@ impl Evidence {
 
 /// Splits a path into steps, each from one transaction to the next.
 fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
-    // True if the edge ends at a junction, so that the next edge belongs to the same step.
-    let is_over = |edge: &Edge, _: &Edge| !graph.is_transaction(edge.to);
+    let ends_at_junction = |edge: &Edge, _: &Edge| !graph.is_transaction(edge.to);
     let ends = |edges: &[Edge]| Some([*edges.first()?, *edges.last()?]);
-    edges.chunk_by(is_over).filter_map(ends).collect()
+    edges.chunk_by(ends_at_junction).filter_map(ends).collect()
 }
 
-/// Merges steps that go from version to version of one key. A transaction that precedes one version
-/// also precedes all later ones.
+/// Merges steps that go from version to version of one key. If T1 missed T2's write, and T3
+/// overwrote that, then T1 also missed T3's write. So the explanation can leave out T2.
 fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> {
     let key = |place: u32| all.micros[place as usize].key;
     let is_any = |kind: EdgeMask, of: EdgeMask| kind & of != 0;
-    // `UW` is a kind of write-write edge, and `RO` is a read-write edge of a transaction that only
-    // reads.
-    let continues = |one: &CycleStep, other: &CycleStep| {
-        is_any(one[0].kind, WW | UW | RW | RO)
-            && is_any(other[0].kind, WW | UW)
-            && key(one[1].back) == key(other[0].front)
+    // `UW` is the write-write edge of a transaction that read the key before it wrote it. `RO` is
+    // the read-write edge of a transaction that only reads.
+    let continues = |earlier: &CycleStep, later: &CycleStep| {
+        is_any(earlier[0].kind, WW | UW | RW | RO)
+            && is_any(later[0].kind, WW | UW)
+            && key(earlier[1].back) == key(later[0].front)
     };
 
     // Begin with a step that does not continue the one before it.
     let count = steps.len();
-    let begins = |place: &usize| !continues(&steps[(place + count - 1) % count], &steps[*place]);
+    let begins = |index: &usize| !continues(&steps[(index + count - 1) % count], &steps[*index]);
     let first = (0..count).find(begins);
     steps.rotate_left(first.unwrap_or(0));
 
@@ -109,16 +116,13 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
 
 /// Returns the link for a step, and a sentence that says why it exists. `from` and `to` are the
 /// numbers in the names T1, T2 and so on.
-///
-/// `front` and `back` are the step's first and last edge, so `front.front` and `back.back` are the
-/// micro-operations at its two ends.
 fn explain(
     all: &Transactions,
-    [front, back]: &CycleStep,
+    [first_edge, last_edge]: &CycleStep,
     from: usize,
     to: usize,
 ) -> (Link, String) {
-    let kind = kind_name(front.kind);
+    let kind = kind_name(first_edge.kind);
     let mut link = Link {
         from,
         to,
@@ -126,14 +130,14 @@ fn explain(
         key: None,
         micros: None,
     };
-    let why = match front.kind {
+    let why = match first_edge.kind {
         RT => format!("T{from} completed before T{to} began"),
         SO => format!("T{from} came before T{to} in the same session"),
         kind => {
-            let places = [front.front, back.back];
+            let places = [first_edge.front, last_edge.back];
             let in_txn = |place| place - all.micros_of(all.txn_of(place)).start;
             link.micros = Some(places.map(in_txn));
-            link.key = Some(all.name(all.micros[front.front as usize].key));
+            link.key = Some(all.name(all.micros[first_edge.front as usize].key));
             describe_dependency(all, kind, places, from, to)
         }
     };

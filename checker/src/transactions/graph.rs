@@ -4,7 +4,7 @@
 //! that is not a transaction. For example, 100 readers that missed 100 appends need 200 edges, not
 //! 10,000.
 //!
-//! There are two uses:
+//! Junctions have two uses:
 //!
 //! - Real time. Consecutive completions lead to one junction. That leads to the transactions that
 //!   begin next, and to the next junction.
@@ -14,7 +14,13 @@
 //!
 //! The graph has two forms. `TxnGraph` knows which read or write causes each edge, and can explain
 //! a cycle. Its *outline*, of the type `BareGraph`, lacks that, and is enough to detect one.
-//! `EdgeSink` builds either, and `find_sccs` finds the strongly connected components.
+//!
+//! | item | does |
+//! |---|---|
+//! | `EdgeSink` | builds either form, from a function `relate` that adds the edges |
+//! | `relate_by_time` | adds the real-time edges |
+//! | `stable_order` | sorts the vertices topologically |
+//! | `find_sccs` | finds the strongly connected components, along the edges that a `WalkRule` allows |
 
 use std::ops::Range;
 
@@ -53,8 +59,7 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: EdgeMask,
-    /// The micro-operation (a read or a write) of `from` that causes the edge. An edge begins at
-    /// its front, and ends at its back.
+    /// The micro-operation (a read or a write) of `from` that causes the edge.
     pub(super) front: u32,
     /// The micro-operation of `to` that causes the edge.
     pub(super) back: u32,
@@ -76,6 +81,7 @@ impl Edge {
 /// The dependency graph. Its vertices are the transactions, by number, and then the junctions.
 #[derive(Clone)]
 pub(super) struct TxnGraph {
+    /// The number of transactions.
     pub(super) transactions: u32,
     /// The edges, sorted by the vertex at which they begin.
     pub(super) edges: Vec<Edge>,
@@ -124,8 +130,10 @@ impl TxnGraph {
 /// The *outline* of a graph: its edges without their micro-operations. It is a fifth of the size,
 /// and is enough to see whether there is a cycle.
 pub(super) struct BareGraph {
+    /// By vertex, the position of its first edge in `links`.
     begins: Vec<u32>,
-    /// The edges, each packed as its target vertex, with the number of its kind in the top bits.
+    /// The edges, each packed into a *link*: its target vertex, with the number of its kind's bit
+    /// in the top three bits.
     links: Vec<u32>,
 }
 
@@ -169,25 +177,27 @@ pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask)
     };
     let vertices = graphs[0].vertices();
     // By vertex, the number of predecessors that are not placed yet.
-    let mut before = vec![0_u32; vertices as usize];
+    let mut waits_for = vec![0_u32; vertices as usize];
     for to in (0..vertices).flat_map(successors) {
-        before[to as usize] += 1;
+        waits_for[to as usize] += 1;
     }
 
-    // A vertex is placed once its turn has come and all its predecessors are placed.
-    let mut order = Vec::with_capacity(before.len());
-    let mut is_due = vec![false; before.len()];
+    // The vertices become *due* one by one: first the junctions, and then `txns`. A vertex is
+    // placed once it is due and all its predecessors are placed.
+    let mut order = Vec::with_capacity(waits_for.len());
+    let mut is_due = vec![false; waits_for.len()];
     let mut ready = Vec::new();
-    for vertex in (txns.len() as u32..vertices).chain(txns.iter().copied()) {
+    let junctions = txns.len() as u32..vertices;
+    for vertex in junctions.chain(txns.iter().copied()) {
         is_due[vertex as usize] = true;
-        if before[vertex as usize] == 0 {
+        if waits_for[vertex as usize] == 0 {
             ready.push(vertex);
         }
         while let Some(vertex) = ready.pop() {
             order.push(vertex);
             for to in successors(vertex) {
-                before[to as usize] -= 1;
-                if before[to as usize] == 0 && is_due[to as usize] {
+                waits_for[to as usize] -= 1;
+                if waits_for[to as usize] == 0 && is_due[to as usize] {
                     ready.push(to);
                 }
             }
@@ -263,28 +273,28 @@ impl SccMap {
 /// Finds the strongly connected component of each vertex in each state of `walk`, and whether any
 /// component has more than one member. This is Tarjan 1972, without recursion: a history can be one
 /// long cycle.
-pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
-    let count = links.vertices() * walk.states;
+pub(super) fn find_sccs(graph: &BareGraph, walk: &WalkRule) -> SccMap {
+    let nodes = graph.vertices() * walk.states;
     let mut tarjan = Tarjan {
-        links,
+        graph,
         walk,
-        low: vec![UNSEEN; count as usize],
-        next: 0,
+        low: vec![UNSEEN; nodes as usize],
+        visits: 0,
         open: Vec::new(),
         path: Vec::new(),
         found: SccMap {
-            component_of: vec![UNSEEN; count as usize],
+            component_of: vec![UNSEEN; nodes as usize],
             count: 0,
             has_cycle: false,
         },
     };
-    for root in 0..count {
+    for root in 0..nodes {
         if tarjan.low[root as usize] != UNSEEN {
             continue;
         }
         // A shortcut: in a graph that keeps only its cycles, most vertices have no edge.
-        if links.edges_from(root / walk.states).is_empty() {
-            tarjan.pass(root);
+        if graph.edges_from(root / walk.states).is_empty() {
+            tarjan.add_singleton(root);
         } else {
             tarjan.visit(root);
         }
@@ -292,84 +302,96 @@ pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
     tarjan.found
 }
 
+/// The low-link of a node that is not visited yet, and the component of a node that has none yet.
 const UNSEEN: u32 = u32::MAX;
 
-/// The state of Tarjan's algorithm. Each vertex in each state of the walk is numbered
-/// `vertex * states + state`.
+/// The state of Tarjan's algorithm. It runs on the product of the graph and the `WalkRule`. A
+/// *node* of that product is a vertex in one state of the walk, and has the number
+/// `vertex * states + state`. With only one state, nodes and vertices are the same.
 struct Tarjan<'a> {
-    links: &'a BareGraph,
+    graph: &'a BareGraph,
     walk: &'a WalkRule,
-    /// By vertex, its low-link: the earliest visit among the vertices known to be in its component.
+    /// By node, its low-link: the earliest visit among the nodes known to be in its component.
     low: Vec<u32>,
-    next: u32,
-    /// Vertices whose component is not known yet.
+    /// The number of nodes that were visited so far.
+    visits: u32,
+    /// The visited nodes whose component is not known yet.
     open: Vec<u32>,
-    /// The depth-first path to the current vertex. Each entry has a vertex, its next edge, the end
-    /// of its edges, and the number of its visit.
-    path: Vec<(u32, u32, u32, u32)>,
+    /// The depth-first path to the current node.
+    path: Vec<Frame>,
     found: SccMap,
 }
 
+/// A node on the depth-first path.
+struct Frame {
+    node: u32,
+    /// The positions of the node's edges that were not followed yet.
+    edges: Range<u32>,
+    /// The number of the node's visit.
+    visit: u32,
+}
+
 impl Tarjan<'_> {
+    /// Finds the components of all nodes that `root` reaches.
     fn visit(&mut self, root: u32) {
         let states = self.walk.states;
         self.enter(root);
-        while let Some((vertex, edge, end, order)) = self.path.last_mut() {
-            let (vertex, at) = (*vertex, *edge);
-            if at == *end {
-                let order = *order;
+        while let Some(frame) = self.path.last_mut() {
+            let (node, visit) = (frame.node, frame.visit);
+            let Some(edge) = frame.edges.next() else {
                 self.path.pop();
-                self.leave(vertex, order);
-                continue;
-            }
-            *edge += 1;
-            let (to, kind) = self.links.link(at);
-            let Some(state) = self.walk.after(vertex % states, kind) else {
+                self.leave(node, visit);
                 continue;
             };
-            let to = to * states + state;
+            let (vertex, kind) = self.graph.link(edge);
+            let Some(state) = self.walk.after(node % states, kind) else {
+                continue;
+            };
+            let to = vertex * states + state;
             let low = self.low[to as usize];
             if low == UNSEEN {
                 self.enter(to);
             } else if self.found.component_of[to as usize] == UNSEEN {
-                // `to` was visited but has no component yet, so it is in the same one as `vertex`.
-                let own_low = &mut self.low[vertex as usize];
+                // `to` was visited but has no component yet, so it is in the same one as `node`.
+                let own_low = &mut self.low[node as usize];
                 *own_low = low.min(*own_low);
             }
         }
     }
 
-    /// Makes a vertex without edges a component of its own.
-    fn pass(&mut self, vertex: u32) {
-        self.low[vertex as usize] = self.next;
-        self.next += 1;
-        self.found.component_of[vertex as usize] = self.found.count;
+    /// Makes a node without edges a component of its own.
+    fn add_singleton(&mut self, node: u32) {
+        self.low[node as usize] = self.visits;
+        self.visits += 1;
+        self.found.component_of[node as usize] = self.found.count;
         self.found.count += 1;
     }
 
-    fn enter(&mut self, vertex: u32) {
-        let edges = self.links.edges_from(vertex / self.walk.states);
-        self.low[vertex as usize] = self.next;
-        self.open.push(vertex);
-        self.path.push((vertex, edges.start, edges.end, self.next));
-        self.next += 1;
+    fn enter(&mut self, node: u32) {
+        let edges = self.graph.edges_from(node / self.walk.states);
+        let visit = self.visits;
+        self.low[node as usize] = visit;
+        self.open.push(node);
+        self.path.push(Frame { node, edges, visit });
+        self.visits += 1;
     }
 
-    fn leave(&mut self, vertex: u32, order: u32) {
-        let low = self.low[vertex as usize];
-        if let Some(&(before, ..)) = self.path.last() {
-            let before = &mut self.low[before as usize];
-            *before = low.min(*before);
+    /// Passes a finished node's low-link to its parent, and closes its component if it is complete.
+    fn leave(&mut self, node: u32, visit: u32) {
+        let low = self.low[node as usize];
+        if let Some(parent) = self.path.last() {
+            let parent_low = &mut self.low[parent.node as usize];
+            *parent_low = low.min(*parent_low);
         }
-        // Only the first vertex that was visited in a component closes it.
-        if low < order {
+        // Only the first node that was visited in a component closes it.
+        if low < visit {
             return;
         }
         let mut size = 0;
         while let Some(member) = self.open.pop() {
             self.found.component_of[member as usize] = self.found.count;
             size += 1;
-            if member == vertex {
+            if member == node {
                 break;
             }
         }
@@ -459,27 +481,29 @@ pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mu
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
     // Only a transaction that certainly committed has a known end.
-    let ends = |number: u32| Some((super::commit_event(&all.txns[number as usize])?, number));
-    let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(ends).collect();
+    let end_of = |number: u32| Some((super::commit_event(&all.txns[number as usize])?, number));
+    let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(end_of).collect();
     ends.sort_unstable();
     let mut ends = ends.into_iter().peekable();
+
     // The latest junction, which all completions so far lead to.
-    let mut last: Option<TxnOp> = None;
+    let mut latest_junction: Option<TxnOp> = None;
+    // Transactions are numbered in the order of their invocations.
     for number in numbers {
-        let begins = all.txns[number as usize].invoked;
+        let invoked = all.txns[number as usize].invoked;
         // All completions since the previous invocation lead to one new junction.
-        let mut run: Option<TxnOp> = None;
-        while let Some((_, before)) = ends.next_if(|&(end, _)| end < begins) {
-            let junction = run.unwrap_or_else(|| sink.add_junction());
+        let mut new_junction: Option<TxnOp> = None;
+        while let Some((_, completed_txn)) = ends.next_if(|&(end, _)| end < invoked) {
+            let junction = new_junction.unwrap_or_else(|| sink.add_junction());
             // Chain the junctions, so that earlier completions also precede later invocations.
-            if let (None, Some(last)) = (run, last) {
-                sink.add(RT, last, junction);
+            if let (None, Some(previous)) = (new_junction, latest_junction) {
+                sink.add(RT, previous, junction);
             }
-            run = Some(junction);
-            sink.add(RT, (before, NOWHERE), junction);
+            new_junction = Some(junction);
+            sink.add(RT, (completed_txn, NOWHERE), junction);
         }
-        last = run.or(last);
-        if let Some(junction) = last {
+        latest_junction = new_junction.or(latest_junction);
+        if let Some(junction) = latest_junction {
             sink.add(RT, junction, (number, NOWHERE));
         }
     }

@@ -66,13 +66,15 @@ pub struct Level {
     pub keeps_to: ExtraOrder,
 }
 
-/// A guarantee with the names and summaries of its three levels.
+/// A guarantee with the names and summaries of its three levels, in the order of `ExtraOrder`.
 struct LevelRow {
     guarantee: Guarantee,
     names: [&'static str; 3],
     about: [&'static str; 3],
 }
 
+/// Builds the rows. Each has the guarantee, its plain name, its name with real-time order, and its
+/// summary.
 macro_rules! rows {
     ($($guarantee:ident $name:literal $strong:literal $about:literal;)*) => {
         [$(LevelRow {
@@ -115,6 +117,7 @@ const ROWS: [LevelRow; 12] = rows! {
         "all transactions have one order";
 };
 
+/// The number of levels: each guarantee with each `ExtraOrder`.
 const COUNT: usize = 3 * ROWS.len();
 
 #[allow(non_upper_case_globals)]
@@ -134,10 +137,10 @@ impl Level {
     pub const ALL: [Level; COUNT] = {
         let orders = [ExtraOrder::Nothing, ExtraOrder::Sessions, ExtraOrder::Time];
         let mut all = [Level::Serializable; COUNT];
-        let mut place = 0;
-        while place < COUNT {
-            all[place] = Level::new(ROWS[place / 3].guarantee, orders[place % 3]);
-            place += 1;
+        let mut index = 0;
+        while index < COUNT {
+            all[index] = Level::new(ROWS[index / 3].guarantee, orders[index % 3]);
+            index += 1;
         }
         all
     };

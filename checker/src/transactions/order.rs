@@ -1,4 +1,5 @@
-//! Decides whether transactions have an order if the order of the versions of registers is unknown.
+//! Decides whether transactions have a serial order that explains their reads. Reads of lists show
+//! the order of a key's writes, but reads of registers do not. So that order must be searched for.
 //!
 //! | module | content |
 //! |---|---|
@@ -12,10 +13,19 @@
 //! after both (a polygraph: Papadimitriou 1979, §3). For example, T1 writes x=1, T2 writes x=2, and
 //! T3 reads x=1. The orders T2, T1, T3 and T1, T3, T2 both work, and a solver chooses between them.
 //!
-//! Most of these choices follow from the known edges, and are made beforehand. The solver receives
-//! the others only when they matter. Its order is replayed, and a read that would return another
-//! value becomes a clause that moves the offending write. So blind writes that are never read cost
-//! nothing, and a valid verdict rests on an order that was replayed.
+//! There are too many such choices to list, so `Polygraph::solve` adds them only when they matter:
+//!
+//! 1. Add the edges that follow from the known ones. That settles most choices.
+//! 2. Ask the SAT solver for a topological order that satisfies its clauses. At first it has none.
+//! 3. Replay the transactions in that order (`find_conflicts`). If every read returns its recorded
+//!    value, the history is valid.
+//! 4. Otherwise add clauses for each conflict, and go back to 2. If the order was T1, T2, T3, the
+//!    clause is "T2 before T1, or T3 before T2".
+//!
+//! So writes that are never read cost nothing, and a valid verdict rests on a replay.
+//!
+//! At levels with snapshots, each transaction is *split* into two vertices: one reads, and a later
+//! one writes. The solver treats both as transactions, so a `txn` in a `Polygraph` is a vertex.
 //!
 //! The problem is NP-complete (Papadimitriou 1979, §4). It is hard with many concurrent blind
 //! writes to keys that other transactions read, and with values that are written many times.
@@ -37,14 +47,18 @@ use implied::ImpliedEdges;
 use incremental_toposort::TopoOrder;
 use solver::{Literal, SatResult, SatSolver, not};
 
-/// All kinds of edges. `ON` only continues another edge, and `UW` is a kind of write-write edge.
+/// All kinds of edges: the three dependencies, real time (`RT`) and session order (`SO`). `UW` is a
+/// kind of write-write edge, and `ON` is the second half of an edge that passes through an
+/// auxiliary vertex.
 const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 
-/// The maximum number of offending writes for which one read or write adds clauses in one round.
+/// The most earlier writes for which one read or write adds clauses after one replay. If further
+/// writes are in the way, a later replay finds them.
 const BETWEEN_MAX: usize = 8;
 
-/// The number of checks of the budget after which `find_with_extra_order` gives up on one order.
-const CHECKS_MAX: u32 = 4_000;
+/// Limits each attempt of `find_with_extra_order`. The solver polls `may_run` as it works, so the
+/// number of polls measures its work.
+const POLLS_MAX: u32 = 4_000;
 
 pub(super) enum OrderResult {
     /// An order exists. Each transaction appears twice in it if the level has snapshots: once to
@@ -70,6 +84,7 @@ pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_
     let all = versions.all;
     let poly = Polygraph::new(versions, level.keeps_to, level);
     match poly.solve(&mut may_run) {
+        // The replay checks only reads and writes, so check real time separately.
         PolyResult::Order(order) if !in_real_time || poly.agrees_with_time(versions, &order) => {
             OrderResult::Order(order)
         }
@@ -88,22 +103,22 @@ fn find_with_extra_order(
     may_run: &mut MayRun<'_>,
 ) -> Option<Vec<u32>> {
     for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
-        // The level already requires this order and all weaker ones, so the full search covers
-        // them.
+        // `Sessions` is weaker than `Time`. If the level itself requires this order, it requires
+        // the rest of the list too, and the full search covers them.
         if keeps_to <= level.keeps_to {
             break;
         }
 
         let poly = Polygraph::new(versions, keeps_to, level);
-        let mut checks_left = CHECKS_MAX;
-        let mut is_soon = |bytes| {
-            checks_left = checks_left.saturating_sub(1);
-            checks_left > 0 && may_run(bytes)
+        let mut polls_left = POLLS_MAX;
+        let mut may_run_briefly = |bytes| {
+            polls_left = polls_left.saturating_sub(1);
+            polls_left > 0 && may_run(bytes)
         };
         // Skip an extra order that adds no edge, or that closes a cycle.
         if poly.graph.edges.iter().any(|edge| edge.kind == kind)
             && !poly.graph.components(ALL).has_cycle
-            && let PolyResult::Order(order) = poly.solve(&mut is_soon)
+            && let PolyResult::Order(order) = poly.solve(&mut may_run_briefly)
         {
             return Some(order);
         }
@@ -220,9 +235,10 @@ impl Polygraph {
         }
     }
 
-    /// Returns true if no transaction comes before another that had completed when it began.
+    /// Returns true if the order respects real time: no transaction completed before an earlier one
+    /// of the order began.
     fn agrees_with_time(&self, versions: &VersionIndex<'_>, order: &[u32]) -> bool {
-        let mut began_last = 0;
+        let mut latest_invocation = 0;
         order.iter().all(|&vertex| {
             // In a split graph, a transaction begins at its even vertex and ends at its odd one.
             let (txn, begins, ends) = if self.is_split() {
@@ -235,10 +251,10 @@ impl Polygraph {
                 return true;
             }
             let txn = &versions.all.txns[txn as usize];
-            let agrees =
-                !ends || super::commit_event(txn).is_none_or(|completed| completed > began_last);
+            let agrees = !ends
+                || super::commit_event(txn).is_none_or(|completed| completed > latest_invocation);
             if begins {
-                began_last = began_last.max(txn.invoked);
+                latest_invocation = latest_invocation.max(txn.invoked);
             }
             agrees
         })
@@ -266,7 +282,7 @@ impl Polygraph {
                 SatResult::Solved => {}
             }
             let order = search.order();
-            if search.explains(&order) {
+            if search.accept_or_constrain(&order) {
                 return PolyResult::Order(order);
             }
             if !may_run(search.solver.bytes()) {
@@ -276,15 +292,19 @@ impl Polygraph {
     }
 }
 
+/// The solver with its clauses so far, and the indices for replaying its orders.
 struct PolySearch<'a> {
     poly: &'a Polygraph,
     solver: SatSolver,
-    /// By read, a choice for each possible writer, and then one for the initial value. Empty until
-    /// the read has a conflict.
+    /// A value that was written several times leaves open which write a read saw. For each such
+    /// read, this has a variable for each possible writer, and then one for the initial value if
+    /// that is possible too. Empty until the read has a conflict.
     choices: Vec<Vec<Literal>>,
-    /// By transaction, the positions of its reads and writes in the polygraph.
+    /// By transaction, the indices of its reads in `poly.reads`, and of its writes in
+    /// `poly.writes`.
     reads: Vec<Vec<u32>>,
     writes: Vec<Vec<u32>>,
+    /// One more than the highest key.
     keys: usize,
 }
 
@@ -301,10 +321,11 @@ enum OrderConflict {
     /// A read would return another value.
     Read {
         read: u32,
-        /// The last writers of the register before it.
-        before: Vec<u32>,
+        /// The last transactions that write the register before the read, oldest first.
+        last_writers: Vec<u32>,
     },
-    /// Two writes of a key overlap.
+    /// Two transactions that write the same key overlap, which snapshot isolation forbids. Holds
+    /// indices in `Polygraph::writes`.
     Writes(u32, u32),
 }
 
@@ -340,19 +361,19 @@ impl<'a> PolySearch<'a> {
     }
 
     /// Returns true if the order explains every read. Otherwise, adds clauses for its conflicts.
-    fn explains(&mut self, order: &[u32]) -> bool {
-        let wrong = self.find_conflicts(order);
-        let is_explained = wrong.is_empty();
+    fn accept_or_constrain(&mut self, order: &[u32]) -> bool {
+        let conflicts = self.find_conflicts(order);
+        let is_explained = conflicts.is_empty();
         // A new clause resets the solver's choices, so they are all read first.
-        let chosen = |wrong: &OrderConflict| match wrong {
+        let writer_of = |conflict: &OrderConflict| match conflict {
             OrderConflict::Read { read, .. } => self.chosen_writer(*read),
             OrderConflict::Writes(..) => None,
         };
-        let seen: Vec<_> = wrong.iter().map(chosen).collect();
-        for (wrong, seen) in wrong.into_iter().zip(seen) {
-            match (wrong, seen) {
-                (OrderConflict::Read { read, before }, Some(seen)) => {
-                    self.constrain_read(read, seen, &before)
+        let chosen_writers: Vec<_> = conflicts.iter().map(writer_of).collect();
+        for (conflict, chosen) in conflicts.into_iter().zip(chosen_writers) {
+            match (conflict, chosen) {
+                (OrderConflict::Read { read, last_writers }, Some(chosen)) => {
+                    self.constrain_read(read, chosen, &last_writers)
                 }
                 // The read has several possible writers, and the solver has not chosen among them
                 // yet.
@@ -365,45 +386,44 @@ impl<'a> PolySearch<'a> {
 
     /// Replays an order, and returns the wrong reads and the overlapping writes.
     fn find_conflicts(&self, order: &[u32]) -> Vec<OrderConflict> {
-        let mut wrong = Vec::new();
-        // By key, its writes so far.
-        let mut held: Vec<Vec<u32>> = vec![Vec::new(); self.keys];
+        let mut conflicts = Vec::new();
+        let mut writes_by_key: Vec<Vec<u32>> = vec![Vec::new(); self.keys];
         let writer = |write: &u32| self.poly.writes[*write as usize].txn;
         for &txn in order {
             for &read in &self.reads[txn as usize] {
-                let seen = &self.poly.reads[read as usize];
-                let before = &held[seen.key as usize];
-                let is_right = match before.last().map(writer) {
-                    Some(last) => seen.writers.contains(&last),
-                    None => seen.may_be_first,
+                let recorded = &self.poly.reads[read as usize];
+                let earlier = &writes_by_key[recorded.key as usize];
+                let is_right = match earlier.last().map(writer) {
+                    Some(last) => recorded.writers.contains(&last),
+                    None => recorded.may_be_first,
                 };
                 if !is_right {
-                    let last = before.len().saturating_sub(BETWEEN_MAX);
-                    let before = before[last..].iter().map(writer).collect();
-                    wrong.push(OrderConflict::Read { read, before });
+                    let from = earlier.len().saturating_sub(BETWEEN_MAX);
+                    let last_writers = earlier[from..].iter().map(writer).collect();
+                    conflicts.push(OrderConflict::Read { read, last_writers });
                 }
             }
 
             for &write in &self.writes[txn as usize] {
                 let PolyWrite { key, since, .. } = self.poly.writes[write as usize];
-                let before = &mut held[key as usize];
+                let earlier = &mut writes_by_key[key as usize];
                 // Earlier writes of the key overlap this one if they come after its transaction
                 // began.
                 let begun = self.solver.topology.rank(since);
-                let last = before.iter().rev().take(BETWEEN_MAX);
-                let overlap = last.take_while(|it| self.solver.topology.rank(writer(it)) > begun);
-                wrong.extend(overlap.map(|&other| OrderConflict::Writes(other, write)));
-                before.push(write);
+                let latest = earlier.iter().rev().take(BETWEEN_MAX);
+                let overlap = latest.take_while(|it| self.solver.topology.rank(writer(it)) > begun);
+                conflicts.extend(overlap.map(|&other| OrderConflict::Writes(other, write)));
+                earlier.push(write);
             }
         }
-        wrong
+        conflicts
     }
 
     /// The writer that a read is taken to have seen; `None` if the solver has not chosen one.
     fn chosen_writer(&self, read: u32) -> Option<ChosenWriter> {
-        let seen = &self.poly.reads[read as usize];
+        let recorded = &self.poly.reads[read as usize];
         // With a single possibility, the solver has nothing to choose.
-        match (seen.writers.as_slice(), seen.may_be_first) {
+        match (recorded.writers.as_slice(), recorded.may_be_first) {
             (&[only], false) => {
                 return Some(ChosenWriter {
                     writer: Some(only),
@@ -421,45 +441,48 @@ impl<'a> PolySearch<'a> {
         let choices = &self.choices[read as usize];
         let place = choices.iter().position(|&it| self.solver.holds(it))?;
         Some(ChosenWriter {
-            writer: seen.writers.get(place).copied(),
+            writer: recorded.writers.get(place).copied(),
             choice: Some(choices[place]),
         })
     }
 
     /// Lets the solver choose which writer a read saw.
     fn add_choices(&mut self, read: u32) {
-        let seen = &self.poly.reads[read as usize];
-        let count = seen.writers.len() + usize::from(seen.may_be_first);
+        let recorded = &self.poly.reads[read as usize];
+        let count = recorded.writers.len() + usize::from(recorded.may_be_first);
         let choices: Vec<Literal> = (0..count).map(|_| self.solver.new_choice()).collect();
         // The vertices to blame if these clauses take part in a refutation.
-        let about = seen.vertices();
+        let to_blame = recorded.vertices();
         // A chosen writer must precede the reader, and at least one choice must hold.
-        for (&choice, &writer) in choices.iter().zip(&seen.writers) {
-            let comes_first = self.solver.before(writer, seen.txn);
+        for (&choice, &writer) in choices.iter().zip(&recorded.writers) {
+            let comes_first = self.solver.before(writer, recorded.txn);
             self.solver
-                .add(vec![not(choice), comes_first], about.clone());
+                .add(vec![not(choice), comes_first], to_blame.clone());
         }
-        self.solver.add(choices.clone(), about);
+        self.solver.add(choices.clone(), to_blame);
         self.choices[read as usize] = choices;
     }
 
     /// Requires each write between a read and its writer to come before both or after both.
-    fn constrain_read(&mut self, read: u32, chosen: ChosenWriter, before: &[u32]) {
+    fn constrain_read(&mut self, read: u32, chosen: ChosenWriter, last_writers: &[u32]) {
         let ChosenWriter {
-            writer: seen,
+            writer: source,
             choice,
         } = chosen;
-        let after = before.iter().rev().take_while(|&&it| Some(it) != seen);
+        let between = last_writers
+            .iter()
+            .rev()
+            .take_while(|&&it| Some(it) != source);
         let reader = self.poly.reads[read as usize].txn;
-        for &writer in after {
-            // The clause: `writer` follows the reader, or precedes `seen`, or the read saw another
-            // writer.
+        for &writer in between {
+            // The clause: `writer` follows the reader, or precedes `source`, or the read has
+            // another source. Nothing can precede the initial value.
             let mut literals = vec![self.solver.before(reader, writer)];
-            literals.extend(seen.map(|seen| self.solver.before(writer, seen)));
+            literals.extend(source.map(|source| self.solver.before(writer, source)));
             literals.extend(choice.map(not));
-            let mut about = self.poly.reads[read as usize].vertices();
-            about.push(writer);
-            self.solver.add(literals, about);
+            let mut to_blame = self.poly.reads[read as usize].vertices();
+            to_blame.push(writer);
+            self.solver.add(literals, to_blame);
         }
     }
 
@@ -470,8 +493,8 @@ impl<'a> PolySearch<'a> {
             self.solver.before(one.txn, other.since),
             self.solver.before(other.txn, one.since),
         ];
-        let about = vec![one.since, one.txn, other.since, other.txn];
-        self.solver.add(literals, about);
+        let to_blame = vec![one.since, one.txn, other.since, other.txn];
+        self.solver.add(literals, to_blame);
     }
 }
 

@@ -6,6 +6,10 @@
 //! that are not cycles, and keeps the first of each kind in `findings`. In their messages, T1 and
 //! T2 stand for the first and the second transaction that the finding names.
 //!
+//! Reads reveal the order of versions. A read of the list `[1, 2]` shows which append came first. A
+//! register shows less: two of its versions have a known order only if a transaction read one and
+//! then wrote the other. A transaction that both reads and writes a key *updates* it.
+//!
 //! | module | content |
 //! |---|---|
 //! | `index` | the writes and reads of each key, and reads that contradict their own transaction |
@@ -43,6 +47,7 @@ type ByValue = FxHashMap<Atom, u32>;
 
 /// The versions of every key.
 pub(super) struct VersionIndex<'a> {
+    /// The transactions of the history, with their micro-operations: their single reads and writes.
     pub(super) all: &'a Transactions,
     /// Says whether a read of nil found the initial value, or an unknown one.
     nil: Nil,
@@ -55,7 +60,8 @@ pub(super) struct VersionIndex<'a> {
     /// By transaction, true if it committed, or if its outcome is unknown and it was read.
     pub(super) took_effect: Vec<bool>,
     pub(super) findings: AnomalyList,
-    /// True if the reads contradict each other, so that the versions have no order.
+    /// True if the reads of some list fit no single order of its appends, as `[1, 2]` and `[2, 1]`
+    /// do. There is then no dependency graph.
     pub(super) is_broken: bool,
 }
 
@@ -93,11 +99,13 @@ pub(super) struct KeyRead {
     pub(super) version: u32,
     /// True if the transaction also writes the key.
     updates: bool,
-    /// True if the read's version is known, and the read can take part in the dependency graph. A
-    /// read of an intermediate version is sound, although it is also reported as an anomaly.
+    /// True if the read can take part in the dependency graph, for which its version must be known.
+    /// That includes a read of a version that its writer later replaced, although such a read is
+    /// also reported as an anomaly.
     pub(super) is_sound: bool,
 }
 
+/// The facts about one key.
 #[derive(Default)]
 struct KeyVersions {
     /// The positions at which the key's writes and reads begin in the index.
@@ -158,8 +166,9 @@ impl<'a> VersionIndex<'a> {
     fn is_unordered(&self, key: u32, level: Level) -> bool {
         use Guarantee::*;
         if self.all.is_list(key) {
-            // Appends that no transaction read can come last, in any order. But these two levels
-            // forbid writers of a key to overlap, and allow some cycles. There, one order of these
+            // Reads give the order of all appends that they saw. The other appends come after
+            // those, and at most levels their order does not matter. But these two levels forbid
+            // writers of a key to overlap, and allow some cycles. There, one order of the unread
             // appends may close a forbidden cycle while another does not.
             return matches!(
                 level.guarantee,
@@ -184,13 +193,14 @@ impl<'a> VersionIndex<'a> {
     /// each writer that is not known to have read another write.
     fn count_chains(&self, key: u32) -> usize {
         let reads = self.reads[self.reads_of(key)].iter();
-        let follows = |read: &&KeyRead| read.updates && read.is_sound && read.version != INITIAL;
-        let mut follows = reads.filter(follows).map(|read| read.txn).peekable();
+        let extends_chain =
+            |read: &&KeyRead| read.updates && read.is_sound && read.version != INITIAL;
+        let mut extenders = reads.filter(extends_chain).map(|read| read.txn).peekable();
         let writers = self.writers(key, &|write| write.is_final);
         // Both lists are sorted by transaction, so one pass matches them.
         let begins = |&&(txn, _): &&TxnOp| {
-            while follows.next_if(|&it| it < txn).is_some() {}
-            follows.peek() != Some(&txn)
+            while extenders.next_if(|&it| it < txn).is_some() {}
+            extenders.peek() != Some(&txn)
         };
         writers.iter().filter(begins).count()
     }
@@ -229,8 +239,8 @@ impl<'a> VersionIndex<'a> {
     }
 
     /// Marks a write as read. That also proves that a transaction of unknown outcome took effect.
-    fn mark_read(&mut self, number: u32) -> KeyWrite {
-        let write = &mut self.writes[number as usize];
+    fn mark_read(&mut self, version: u32) -> KeyWrite {
+        let write = &mut self.writes[version as usize];
         write.is_read = true;
         let txn = write.txn as usize;
         self.took_effect[txn] |= self.all.txns[txn].fate == TxnOutcome::Open;
@@ -263,8 +273,9 @@ impl<'a> VersionIndex<'a> {
         });
     }
 
-    fn report_aborted(&mut self, key: u32, txn: u32, write: u32) {
-        let (all, write) = (self.all, self.writes[write as usize]);
+    /// Reports that `txn` read a version whose writer was aborted.
+    fn report_aborted(&mut self, key: u32, txn: u32, version: u32) {
+        let (all, write) = (self.all, self.writes[version as usize]);
         let named = &[txn, write.txn];
         self.findings.add(Anomaly::AbortedRead, named, &|| {
             let (name, value) = (all.name(key), show_write(all, write.place));
@@ -382,11 +393,12 @@ impl<'a> VersionIndex<'a> {
     /// version.
     pub(super) fn successor(&self, read: &KeyRead) -> Option<KeyWrite> {
         let next = self.keys[read.key as usize].order.get(read.length as usize);
-        next.map(|&number| self.writes[number as usize])
+        next.map(|&version| self.writes[version as usize])
     }
 
-    fn write_op(&self, write: u32) -> TxnOp {
-        let KeyWrite { txn, place, .. } = self.writes[write as usize];
+    /// Returns the micro-operation that wrote a version.
+    fn write_op(&self, version: u32) -> TxnOp {
+        let KeyWrite { txn, place, .. } = self.writes[version as usize];
         (txn, place)
     }
 }

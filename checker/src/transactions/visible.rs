@@ -21,9 +21,28 @@
 //! 3. If there is no such edge, all edges agree with one total order, so they have no cycle and the
 //!    level holds. Otherwise, guess again.
 //!
-//! Transactions, writes, keys and sessions are all `u32` indexes, and `NOWHERE` stands for none. A
-//! `place` is an index among all micro-operations of the history. An `outline` is the dependency
-//! graph with only the targets and kinds of its edges.
+//! A kept edge holds in every later guess, so no guess comes twice, and the guessing ends.
+//!
+//! # Map
+//!
+//! - `find` is that loop, and `check_all` its step 2.
+//! - `check_writers`, `check_ancestors`, `check_own_sessions` and `check_with_clocks` find the
+//!   writes that are visible to each read. They pass each pair to `must_see`, which is the rule.
+//! - The functions from `explain_cycle` on turn a violation into a counterexample.
+//!
+//! # Numbers
+//!
+//! Nearly everything is a `u32` index, and `NOWHERE` stands for none.
+//!
+//! | name | index into |
+//! |---|---|
+//! | `txn`, `reader`, `writer` | the transactions of the history, `versions.all.txns` |
+//! | `place` | the micro-operations of the history, `versions.all.micros` |
+//! | `write`, `version` | all writes, `versions.writes`; a read's `version` is the write that it saw |
+//! | `session`, `process` | the clients |
+//! | `rank` | the guessed order |
+//!
+//! An `outline` is the dependency graph with only the targets and kinds of its edges.
 
 mod by_txn;
 mod total_order;
@@ -47,7 +66,8 @@ const CLOCK_ENTRIES_MAX: usize = 1 << 25;
 /// The number of micro-operations that `check_ancestors` may visit before it gives up.
 const STEPS_MAX: usize = 50_000_000;
 
-/// The number of guesses after which all implied edges are kept, so that the guessing ends.
+/// The number of guesses after which step 2 keeps all implied edges, even those that agree with the
+/// guess. That costs memory, but cuts the guessing short.
 const GUESSES_MAX: usize = 16;
 
 /// A write, as a pair of its sort key from `in_session` and its index among all writes. A search by
@@ -60,7 +80,10 @@ fn in_session(session: u32, txn: u32) -> u64 {
     u64::from(session) << 32 | u64::from(txn)
 }
 
-/// A read that did not see a write that was visible to its transaction. Both fields are places.
+/// A read that did not return a write that was visible to its transaction. That is a violation if
+/// the read returned an older version. For a register, it may only imply an edge.
+///
+/// Both fields are places.
 #[derive(Clone, Copy)]
 struct MissedWrite {
     read: u32,
@@ -77,9 +100,11 @@ pub(super) enum Scope<'a> {
     Cycles(&'a BareGraph),
 }
 
-/// Checks that every transaction saw all writes that were visible to it. Every cycle of the
-/// dependency graph must have a read-write edge, because the caller reports the others. If
-/// `explains` is false, the evidence may be empty. The result `Open` means undecided.
+/// Checks that every transaction saw all writes that were visible to it.
+///
+/// The first guess needs known edges without a cycle. So the caller must already have ruled out the
+/// cycles that have no read-write edge. If `explains` is false, the evidence may be empty. The
+/// result `Open` means undecided.
 pub(super) fn find(
     versions: &VersionIndex<'_>,
     scope: Scope<'_>,
@@ -98,7 +123,7 @@ pub(super) fn find(
             return check.explain_cycle();
         };
         check.order = order;
-        check.trusts_order = guess < GUESSES_MAX;
+        check.keeps_only_contradictions = guess < GUESSES_MAX;
 
         let implied_before = check.implied_edges.len();
         let has_finished = check.check_all(outline, extra);
@@ -126,11 +151,13 @@ struct VisibilityCheck<'a, 'b> {
     level: Level,
     /// By transaction, true if it lies in the scope.
     in_scope: Vec<bool>,
+    /// The reads of each transaction in the scope.
     reads: ByTxn<KeyRead>,
+    /// The last write to each key, for each transaction in the scope.
     writes: ByTxn<FinalWrite>,
     /// By key, the last transaction for which `index_reads` found a read of it, and the index of
     /// that read in `reads`.
-    read_of: Vec<(u32, u32)>,
+    indexed_reads: Vec<(u32, u32)>,
     /// True if the last transaction given to `index_reads` read some key more than once, perhaps
     /// with different results.
     reads_again: bool,
@@ -142,8 +169,9 @@ struct VisibilityCheck<'a, 'b> {
     missed: Option<MissedWrite>,
     /// The current guess of the order.
     order: TotalOrder,
-    /// True if `implied_edges` only gains the edges that contradict `order`.
-    trusts_order: bool,
+    /// True if `implied_edges` only gains the edges that contradict `order`. False after
+    /// `GUESSES_MAX` guesses.
+    keeps_only_contradictions: bool,
     /// The writes of each key, sorted by session. Built on first use.
     by_session: Vec<SessionWrite>,
 }
@@ -161,12 +189,12 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             reads: by_txn::reads(versions, &in_scope),
             writes: by_txn::final_writes(versions, &in_scope),
             in_scope,
-            read_of: vec![(NOWHERE, 0); versions.all.keys.len()],
+            indexed_reads: vec![(NOWHERE, 0); versions.all.keys.len()],
             reads_again: false,
             implied_edges: FxHashMap::default(),
             missed: None,
             order: TotalOrder::default(),
-            trusts_order: true,
+            keeps_only_contradictions: true,
             by_session: Vec::new(),
         }
     }
@@ -181,8 +209,10 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// | read atomic | none | nothing | |
     /// | read atomic | sessions | the earlier transactions of its session | `check_own_sessions` |
     /// | read atomic | real time | those, and all that ended before it began | `check_with_clocks` |
-    /// | causal | none | the writers that those read from, and so on | only `check_ancestors` |
-    /// | causal | either | all that precede it by reads and that order | `check_with_clocks` |
+    /// | causal | none | the writers that those read from, and so on | `check_ancestors` |
+    /// | causal | sessions or real time | all that precede it by reads and that order | `check_with_clocks` |
+    ///
+    /// `check_ancestors` covers the direct writers too. Only that function can give up.
     fn check_all(&mut self, outline: &BareGraph, extra: EdgeMask) -> bool {
         let is_transitive = self.level.guarantee == Guarantee::Causal;
         let has_sessions = self.level.keeps_to != ExtraOrder::Nothing;
@@ -242,7 +272,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             // The version that was read must be newer than the visible write.
             let earlier = visible.txn;
             let later = versions.writes[read.version as usize].txn;
-            let fits_guess = self.trusts_order && self.order.rank(earlier) < self.order.rank(later);
+            let fits_guess =
+                self.keeps_only_contradictions && self.order.rank(earlier) < self.order.rank(later);
             if later != earlier && !fits_guess {
                 self.implied_edges.entry((earlier, later)).or_insert(missed);
             }
@@ -255,10 +286,11 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
         let writes = self.writes.of(writer);
         let reads = self.reads_of(txn);
-        // Loop over the shorter list: the writer's writes or the reader's reads (Moldrup &
-        // Pavlogiannis 2025). The loop over reads needs a binary search for each, so it must be
-        // four times shorter. `read_of` holds only one read for each key, so repeated reads need
-        // that loop too.
+        // To find the common keys, loop over the shorter list: the writer's writes or the reader's
+        // reads (Moldrup & Pavlogiannis 2025). For a write, `indexed_reads` gives the read at once.
+        // For a read, finding the write takes a binary search, so that loop is chosen only if it is
+        // four times shorter. It is also needed if a key was read twice, because `indexed_reads`
+        // holds only one read for each key.
         if self.reads_again || writes.len() > 4 * reads.len() {
             for at in reads {
                 let read = self.read(at);
@@ -273,20 +305,20 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
 
         for at in writes {
             let (key, write) = self.writes.items[at];
-            let (reader, read_index) = self.read_of[key as usize];
+            let (reader, read_index) = self.indexed_reads[key as usize];
             if reader == txn && counts(&self.read(read_index as usize)) {
                 self.must_see(self.read(read_index as usize), write);
             }
         }
     }
 
-    /// Records in `read_of` which keys a transaction read.
+    /// Records in `indexed_reads` which keys a transaction read.
     fn index_reads(&mut self, txn: u32) {
         self.reads_again = false;
         for at in self.reads_of(txn) {
             let key = self.read(at).key;
             let (last_reader, _) =
-                std::mem::replace(&mut self.read_of[key as usize], (txn, at as u32));
+                std::mem::replace(&mut self.indexed_reads[key as usize], (txn, at as u32));
             self.reads_again |= last_reader == txn;
         }
     }
@@ -326,7 +358,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             }
 
             // Find the earliest writer, in the guessed order, that a read of `txn` may have missed.
-            // Ancestors before that writer cannot matter, so the walk back stops there.
+            // The walk back can stop at that rank. A writer with a lower rank was not missed, and
+            // its own ancestors have lower ranks still.
             let first_missed = |at| self.order.first_missed(self.versions, &self.read(at));
             let Some(lowest_rank) = self.reads_of(txn).filter_map(first_missed).min() else {
                 continue;
@@ -357,7 +390,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         true
     }
 
-    /// Checks each read against the last write of its key in its own session.
+    /// Checks each read against the last write of its key in its own session. The session's earlier
+    /// writes are older than that one, so they need no check.
     fn check_own_sessions(&mut self) {
         let versions = self.versions;
         let txns = (0..).zip(&versions.all.txns);
@@ -443,9 +477,11 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let versions = self.versions;
         for at in self.reads_of(txn) {
             let read = self.read(at);
-            // Only a write that the guess puts between the version and its reader can contradict
-            // the guess. If there are few, checking them is cheaper than searching every session.
-            if self.trusts_order && !versions.all.is_list(read.key) {
+            // A visible write comes before the reader in the guess, because the guess follows the
+            // edges that make it visible. If it also comes before the version that was read, it
+            // agrees with the guess. So only the writes between the two matter. If there are few,
+            // checking each is cheaper than a binary search in every session.
+            if self.keeps_only_contradictions && !versions.all.is_list(read.key) {
                 let between = self.order.between(versions, &read);
                 if between.len() <= 4 * clock.len() {
                     let is_visible = |&write: &u32| {
@@ -577,7 +613,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// Explains the cycle that a reader closes with the visible writer that it missed.
     fn explain_missed(&self, missed: MissedWrite) -> LevelResult {
         let graph = self.graph(Some(missed));
-        // `front` and `back` are the micro-operations at the two ends of an edge.
+        // `front` and `back` are the places at the source and the target of an edge.
         let is_missed_edge = |edge: &super::graph::Edge| {
             (edge.kind, edge.front, edge.back) == (RW, missed.read, missed.write)
         };

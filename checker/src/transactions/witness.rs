@@ -1,4 +1,6 @@
-//! Draws a witness as text: its transactions, their micro-operations, and their cycle.
+//! Draws a *witness*, the counterexample for an anomaly of transactions, as text. The drawing has
+//! the transactions with their micro-operations, which are their reads and writes. If the anomaly
+//! is a cycle of dependencies, each edge follows its transaction, with the reason for it:
 //!
 //! ```text
 //!   ┌─> T1  process 0, event 0
@@ -17,8 +19,8 @@ use tribunal_histories::transactions::{Transactions, TxnOutcome};
 use super::Witness;
 use crate::{ClientNames, brief};
 
-/// The maximum number of transactions in a drawing. A longer cycle keeps its first ones and its
-/// last.
+/// The maximum number of transactions in a drawing. A longer cycle keeps its first seven, and the
+/// one that closes it.
 const DRAWN_MAX: usize = 8;
 const MICROS_SHOWN: usize = 12;
 const WIDTH: usize = 80;
@@ -95,13 +97,13 @@ impl WitnessTxn {
         *text += &format!("{first}T{number}  {client}{event}{ended}\n");
 
         let shown = self.value.iter().take(MICROS_SHOWN);
-        let mut did: Vec<String> = shown.filter_map(show_micro).collect();
+        let mut micros: Vec<String> = shown.filter_map(show_micro).collect();
         let more = self.value.len().saturating_sub(MICROS_SHOWN);
         if more > 0 {
-            did.push(format!("and {more} more"));
+            micros.push(format!("and {more} more"));
         }
         let inner = format!("{rest}    ");
-        wrap_text(text, [&inner, &inner], &did.join(", "));
+        wrap_text(text, [&inner, &inner], &micros.join(", "));
     }
 }
 
@@ -133,33 +135,38 @@ impl Witness {
 
     /// Like [`Witness::describe`], with the names of clients for process numbers.
     pub fn describe_with_names(&self, names: ClientNames<'_>) -> String {
-        let count = self.links.len();
+        // A cycle has one edge for each transaction. Any other witness has no edges.
+        let edge_count = self.links.len();
+        let has_cycle = edge_count > 0;
         let mut text = "\n".to_owned();
-        if count > 0 {
+        if has_cycle {
             let name = self.anomaly;
             text = format!("{name}, a cycle: each transaction must come before the next.\n\n");
         }
 
-        for place in 0..self.operations.len() {
-            let is_last = place + 1 == count;
-            // Draw only the first transactions, and the one that closes the cycle. Without a cycle,
-            // the rest are left out with no mention.
-            if place + 1 >= DRAWN_MAX && !is_last {
+        // `operations`, `transactions`, `links` and `why` are parallel lists, from T1 on.
+        for index in 0..self.operations.len() {
+            let number = index + 1;
+            let closes_cycle = number == edge_count;
+            // The last place in the drawing is reserved for the transaction that closes the cycle.
+            // Without a cycle, the rest are left out with no mention.
+            if number >= DRAWN_MAX && !closes_cycle {
                 continue;
             }
 
-            let bar = if place < count { "  │   " } else { "  " };
-            let is_first = place == 0 && count > 0;
-            let begin = if is_first { "  ┌─> " } else { bar };
-            if place >= DRAWN_MAX {
-                text += &format!("{bar}… {} more …\n", count - DRAWN_MAX);
+            let is_in_cycle = index < edge_count;
+            let margin = if is_in_cycle { "  │   " } else { "  " };
+            let opens_cycle = index == 0 && has_cycle;
+            let first_margin = if opens_cycle { "  ┌─> " } else { margin };
+            if number > DRAWN_MAX {
+                text += &format!("{margin}… {} more …\n", edge_count - DRAWN_MAX);
             }
-            if let Some(txn) = self.transactions.get(place) {
-                txn.draw(&mut text, place + 1, [begin, bar], names);
+            if let Some(txn) = self.transactions.get(index) {
+                txn.draw(&mut text, number, [first_margin, margin], names);
             }
-            if let Some(link) = self.links.get(place) {
-                let why = format!("{}: {}", link.kind, self.why[place]);
-                if is_last {
+            if let Some(link) = self.links.get(index) {
+                let why = format!("{}: {}", link.kind, self.why[index]);
+                if closes_cycle {
                     wrap_text(&mut text, ["  └───┘ ", "        "], &why);
                 } else {
                     wrap_text(&mut text, ["  │   │ ", "  │   │ "], &(why + "\n  │   v"));
@@ -167,9 +174,10 @@ impl Witness {
             }
         }
 
-        // Any further sentences justify the edges that were inferred.
-        if count > 0 && count < self.why.len() {
-            let why = self.why[count..].join("\n  ");
+        // After one sentence for each edge, `why` may have more. They justify the order of writes
+        // that the checker has inferred.
+        if has_cycle && edge_count < self.why.len() {
+            let why = self.why[edge_count..].join("\n  ");
             text += &format!("\nThe order of the writes follows from this:\n  {why}\n");
         }
         text

@@ -48,7 +48,7 @@ pub(super) struct TextPrefixes {
     /// The position of each string, by its state. Nil is equivalent to the empty string.
     positions: FxHashMap<StateId, usize>,
     /// Each string with its *parent*: the longest other string that it begins with, or nil. A
-    /// string comes before its parent.
+    /// string comes before its parent, so one pass of `propagate` reaches all its ancestors.
     parents: Vec<(Symbol, Symbol)>,
 }
 
@@ -101,28 +101,29 @@ impl TextPrefixes {
     /// Indexes all strings in `table`. Returns `None` if they have more prefixes than there are
     /// state numbers.
     pub(super) fn new(table: &mut Interner) -> Option<Self> {
-        name_forks(table);
+        intern_forks(table);
         let texts = sorted_texts(table);
         let text_at = |position: usize| texts[position].0;
         let symbol_at = |position: usize| texts[position].1;
 
         // The strings that begin with a given string form a range, and these ranges nest like
-        // brackets.
+        // brackets. In the header's example, the range of "ab" has the positions 1 to 3.
         let mut ends = vec![0; texts.len()];
         let mut parents = Vec::new();
-        // A stack with the positions of the previous string and of its prefixes.
+        // A stack of the strings whose ranges are open: the previous string, and its prefixes.
         let mut open: Vec<usize> = Vec::new();
-        for end in 0..=texts.len() {
-            let has_ended = |first: &mut usize| {
-                let next = texts.get(end);
-                next.is_none_or(|(next, _)| !next.starts_with(text_at(*first)))
+        // One position past the last string closes all ranges.
+        for position in 0..=texts.len() {
+            let ends_here = |prefix: &mut usize| {
+                let current = texts.get(position);
+                current.is_none_or(|(text, _)| !text.starts_with(text_at(*prefix)))
             };
-            while let Some(first) = open.pop_if(has_ended) {
-                ends[first] = end;
+            while let Some(closed) = open.pop_if(ends_here) {
+                ends[closed] = position;
                 let parent = open.last().map_or(Symbol::NULL, |&it| symbol_at(it));
-                parents.push((symbol_at(first), parent));
+                parents.push((symbol_at(closed), parent));
             }
-            open.push(end);
+            open.push(position);
         }
 
         let strings = assign_bases(&texts)?;
@@ -143,7 +144,8 @@ impl TextPrefixes {
         state: StateId,
     ) -> Option<(usize, &'a str)> {
         let Some(position) = self.strings.position(state) else {
-            // The state lies in no string's range, so it is the symbol of a whole string.
+            // The state is none of the numbers that follow a base, so it is the symbol of a whole
+            // string.
             let position = *self.positions.get(&state)?;
             let text = table.text(Symbol::numbered(state));
             return Some((position, text.unwrap_or_default()));
@@ -176,7 +178,7 @@ impl TextPrefixes {
 /// though it also leads to "abx". With the forks, all strings that begin with a prefix also begin
 /// with the string that it belongs to. So that one string can stand for the prefix in `ends` and in
 /// `propagate`.
-fn name_forks(table: &mut Interner) {
+fn intern_forks(table: &mut Interner) {
     let texts = sorted_texts(table);
     let pairs = texts.windows(2);
     let forks = pairs.map(|pair| common_prefix(pair[0].0, pair[1].0).into());

@@ -1,15 +1,22 @@
-//! Converts a history to calls of single objects.
+//! Converts a history to the input of the linearizability checker: for each key, a list of *calls*.
+//! A call is an operation reduced to three numbers: the positions of its invocation and completion,
+//! and its *class*. Operations with the same arguments and response share a class.
 //!
-//! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
-//! are left out, and calls and values become numbers. Calls with the same arguments and response
-//! share a number, their *class*. Keys are independent, so they are checked separately. So are the
-//! independent *parts* of an object, such as the elements of a set.
+//! `split_keys` hands each operation to the `KeyReader` of its key, which yields a `KeyHistory`.
+//! Keys are independent, so they are checked separately. So are the independent *parts* of an
+//! object, such as the elements of a set.
+//!
+//! `KeyHistory::calls` then applies the meaning of outcomes:
 //!
 //! | outcome of `write 1` | call |
 //! |---|---|
 //! | `ok` | takes effect between its invocation and its completion |
 //! | `info`, or none | may take effect at any time after its invocation, or never |
-//! | `fail` | none; but in a prefix that ends before the failure, its outcome is unknown |
+//! | `fail` | none |
+//!
+//! To find where a history first goes wrong, the checker also asks for the calls of a *prefix*: the
+//! history up to some event. An operation that completes after that event counts as `info` there.
+//! That is why a `KeyHistory` keeps its failed operations.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +33,11 @@ use super::registers::KvDecoder;
 use crate::spec::{Spec, by_type};
 use crate::specification::{RawCall, Recorded};
 
+/// The class of an operation that becomes no call.
 const NONE: u32 = u32::MAX;
+
+/// A position after every event. The prefix up to it is the whole history.
+const END_OF_HISTORY: u32 = NEVER - 1;
 
 /// The operations on one key, or on one part of its object.
 pub(crate) struct KeyHistory {
@@ -44,15 +55,14 @@ pub(crate) struct KeyHistory {
 pub(crate) struct KeyOp {
     /// The position among the operations of the whole history.
     pub(crate) operation: u32,
-    /// The operation's class, or [`NONE`] if it reveals nothing about the object and does not
-    /// affect it.
+    /// The operation's class, or [`NONE`] if the check can do without the operation.
     class: u32,
     pub(crate) invoked: u32,
     /// The completion event, or [`NEVER`] if there is none.
     pub(crate) completed: u32,
     status: OpStatus,
-    /// True if the operation may return an earlier state. `invoked` is then moved to the key's
-    /// first event.
+    /// True for a *stale read*, which a user's model allows to return any earlier state. See
+    /// `backdate_stale_reads`.
     pub(crate) is_stale: bool,
 }
 
@@ -88,28 +98,29 @@ impl KeyHistory {
 
     pub(crate) fn all_calls(&self) -> impl Iterator<Item = Call> {
         let operations = self.operations.iter();
-        operations.filter_map(|op| self.call(op, NEVER - 1))
+        operations.filter_map(|op| self.call(op, END_OF_HISTORY))
     }
 
-    /// Like [`Self::all_calls`], but a stale read may go back by at most `operations` other
+    /// Like [`Self::all_calls`], but a stale read may go back by at most `look_back` other
     /// operations. A valid order of these calls is also valid for the key. Returns `None` if the
     /// limit would change nothing.
     ///
     /// The scheduler tries these calls first, because a search with many unlimited stale reads
     /// takes quadratic time.
-    pub(crate) fn calls_looking_back(&self, operations: usize) -> Option<Vec<Call>> {
+    pub(crate) fn calls_looking_back(&self, look_back: usize) -> Option<Vec<Call>> {
         let others = self.operations.iter().filter(|op| !op.is_stale);
         let invocations: Vec<u32> = others.map(|op| op.invoked).collect();
-        if invocations.len() <= operations || invocations.len() == self.operations.len() {
+        let has_stale_reads = invocations.len() < self.operations.len();
+        if invocations.len() <= look_back || !has_stale_reads {
             return None;
         }
 
         let limited = |op: &KeyOp| {
-            let mut call = self.call(op, NEVER - 1)?;
+            let mut call = self.call(op, END_OF_HISTORY)?;
             // Count back from the last operation that began before the read completed.
             let begun = invocations.partition_point(|invoked| *invoked < op.completed);
-            if op.is_stale && !call.is_unknown() && begun > operations {
-                call.invoked = invocations[begun - operations];
+            if op.is_stale && !call.is_unknown() && begun > look_back {
+                call.invoked = invocations[begun - look_back];
             }
             Some(call)
         };
@@ -120,7 +131,8 @@ impl KeyHistory {
     /// has no class, or has failed by then.
     fn call(&self, op: &KeyOp, until: u32) -> Option<Call> {
         let has_completed = op.completed != NEVER && op.completed <= until;
-        if op.class == NONE || has_completed && op.status == OpStatus::Failed {
+        let has_failed = has_completed && op.status == OpStatus::Failed;
+        if op.class == NONE || has_failed {
             return None;
         }
 
@@ -154,7 +166,7 @@ pub(crate) fn split_keys(
     collect_keys(history, pairs, spec, &new_reader, &BTreeSet::new())
 }
 
-/// Like [`split_keys`], but `new_reader` creates the reader for each key. `current` has the
+/// Like [`split_keys`], but `new_reader` creates the reader for each key. `final_reads` has the
 /// positions of the final reads, which follow once the system has settled. They must return the
 /// current state, even if other reads of their kind may be stale or wrong.
 pub(crate) fn collect_keys<'a>(
@@ -162,7 +174,7 @@ pub(crate) fn collect_keys<'a>(
     pairs: &[Pair],
     spec: Spec,
     new_reader: &dyn Fn(Option<&'a Value>) -> Result<KeyReader<'a>, String>,
-    current: &BTreeSet<u32>,
+    final_reads: &BTreeSet<u32>,
 ) -> Result<Vec<KeyHistory>, HistoryError> {
     let mut keys = KeyReaders::default();
     for (number, &pair) in (0..).zip(pairs) {
@@ -193,7 +205,7 @@ pub(crate) fn collect_keys<'a>(
         let completed = pair.completed.unwrap_or(NEVER);
         let pushed = reader.push(number, raw, completion, pair.invoked, completed);
         pushed.map_err(malformed)?;
-        if current.contains(&number) {
+        if final_reads.contains(&number) {
             reader.require_current();
         } else {
             reader.ignore_if_eventual(&invocation.f);
@@ -203,7 +215,8 @@ pub(crate) fn collect_keys<'a>(
 }
 
 /// Like [`split_keys`], for a packed history. Returns `None` instead of an error, because only the
-/// unpacked history knows its lines.
+/// unpacked history knows the line of a mistake. `spec` must not be a user's model, so there are no
+/// stale or eventual reads.
 pub(crate) fn split_packed_keys(
     history: &PackedHistory,
     spec: Spec,
@@ -305,22 +318,24 @@ impl<'a> KeyReader<'a> {
         invoked: u32,
         completed: u32,
     ) -> Decoded<()> {
-        let (answer, ending) = match completion {
+        let (answer, status) = match completion {
             Some((Kind::Ok, value)) => (RawAnswer::Ok(value), OpStatus::Answered),
             Some((Kind::Fail, _)) => (RawAnswer::Failed, OpStatus::Failed),
             Some((Kind::Info | Kind::Invoke, _)) | None => (RawAnswer::Unknown, OpStatus::Unknown),
         };
-        let (class, ending) = match self.decoder.classify(raw, answer)? {
+        let (class, status) = match self.decoder.classify(raw, answer)? {
+            // Even a `fail` can be a response: a history may declare that a failed cas saw another
+            // value.
             OpClass::Answered(class) => (class, OpStatus::Answered),
-            OpClass::Unanswered(class) => (class, ending),
-            OpClass::Nothing => (NONE, ending),
+            OpClass::Unanswered(class) => (class, status),
+            OpClass::Nothing => (NONE, status),
         };
         self.operations.push(KeyOp {
             operation,
             class,
             invoked,
             completed,
-            status: ending,
+            status,
             is_stale: self.spec.may_be_stale(raw.f),
         });
         Ok(())
@@ -333,7 +348,9 @@ impl<'a> KeyReader<'a> {
         }
     }
 
-    /// Leaves out the last operation, whose name is `f`, if it only has to be correct eventually.
+    /// Leaves out the last operation, whose name is `f`, if it is an *eventual read*. A user's
+    /// model allows such a read to return anything until the system has settled, so only final
+    /// reads prove something.
     pub(crate) fn ignore_if_eventual(&mut self, f: &str) {
         if self.spec.is_eventual(f)
             && let Some(last) = self.operations.last_mut()
@@ -365,9 +382,10 @@ impl<'a> KeyReader<'a> {
             return vec![history(None, decoder.finish(), operations)];
         }
 
-        // Each part becomes an object of its own, with its own numbers for the classes.
-        let apart = group_by_part(with_class().filter_map(|op| Some((part(op)?, *op))));
-        let alone = |(part, mut operations): (&Value, Vec<KeyOp>)| {
+        // Each part becomes an object of its own, with its own numbers for the classes. `project`
+        // returns `None` only for an object without parts, so no part is dropped here.
+        let by_part = group_by_part(with_class().filter_map(|op| Some((part(op)?, *op))));
+        let history_of_part = |(part, mut operations): (&Value, Vec<KeyOp>)| {
             let classes: Vec<u32> = operations.iter().map(|op| op.class).collect();
             let (object, classes) = decoder.project(part, &classes)?;
             for (op, class) in operations.iter_mut().zip(classes) {
@@ -375,7 +393,7 @@ impl<'a> KeyReader<'a> {
             }
             Some(history(Some(part), object, operations))
         };
-        apart.into_iter().filter_map(alone).collect()
+        by_part.into_iter().filter_map(history_of_part).collect()
     }
 }
 
@@ -395,11 +413,11 @@ fn group_by_part<'a>(
     groups
 }
 
-/// Moves the invocation of each stale read to the key's first event, so that the read may return
-/// any earlier state.
+/// Moves the invocation of each stale read that has a response to the key's first event, so that
+/// the read may return any earlier state.
 ///
 /// All these reads then overlap. Among reads with the same response, only the first to complete
-/// needs a position in the order, because the others can follow it at once.
+/// needs a position in the order, because the others can follow it at once. So they are left out.
 fn backdate_stale_reads(operations: &mut [KeyOp]) {
     let is_answered_stale = |op: &KeyOp| op.is_stale && op.status == OpStatus::Answered;
     let mut first_ends: FxHashMap<u32, u32> = FxHashMap::default();

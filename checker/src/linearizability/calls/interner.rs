@@ -6,6 +6,9 @@
 //! steps map the numbers of a state and of a class to the next state. Behind it, `SpecSteps` runs
 //! the typed specification, numbers each new state, and caches each step.
 //!
+//! On a register, for example, all completed calls `write 3` may be class 1, and the value 3 may be
+//! state 2. A search then only learns that class 1 leads from state 0 to state 2.
+//!
 //! `SpecSteps` also forwards some optional services, which a specification offers by implementing
 //! `Monitored`:
 //!
@@ -44,8 +47,8 @@ pub(crate) struct ClassKey<C, R> {
     pub(crate) call: C,
     /// The response, or `None` if it is unknown.
     pub(crate) returned: Option<R>,
-    /// True if the call certainly took effect. Its response can still be unknown: a history may
-    /// declare that a completion with nil reveals nothing.
+    /// True if the call certainly took effect. Its response can still be unknown, as that of a
+    /// read of nil is under `--nil unknown`.
     pub(crate) completes: bool,
 }
 
@@ -59,7 +62,9 @@ pub(crate) type CallRef<'a, S> = (
 
 /// Collects the classes of one object's calls, and then becomes an `Object`.
 pub(crate) struct CallInterner<S: Specification> {
+    /// The facts about each class that a search needs. `steps.keys` has the same indices.
     classes: Vec<CallClass>,
+    /// Finds a class by the hash of its key.
     numbers: HashIndex,
     steps: SpecSteps<S>,
 }
@@ -69,11 +74,12 @@ struct SpecSteps<S: Specification> {
     spec: S,
     /// The call and the response of each class.
     keys: Vec<ClassKeyOf<S>>,
+    /// Searches on several threads can share an object, and each of their steps may add a state.
     states: Mutex<StateTable<S::State>>,
     /// The size of the state table before any search, when it has only the initial state and the
     /// states that calls mention.
     baseline: InternerSize,
-    /// The size of all states and steps in bytes.
+    /// The size of `states` in bytes, copied here so that it can be read without the lock.
     bytes: AtomicUsize,
     hooks: SpecHooks<S>,
 }
@@ -81,6 +87,7 @@ struct SpecSteps<S: Specification> {
 /// The functions that a specification provides in addition to its steps.
 #[derive(Clone)]
 pub(crate) struct SpecHooks<S: Specification> {
+    /// Converts a state to a value for a counterexample.
     pub(crate) show: fn(&S, &S::State) -> Value,
     /// Returns the specification's optional services. `Unmonitored` offers none.
     pub(crate) monitored: fn(&S) -> &dyn Monitored<S>,
@@ -196,8 +203,11 @@ impl<S: Specification> CallInterner<S> {
 
 /// The visited states, and the steps between them.
 struct StateTable<T> {
+    /// The states, by number.
     list: Vec<Arc<T>>,
+    /// Finds the number of a state by its hash.
     numbers: HashIndex,
+    /// The next state for a state and a class, or `None` if the call is impossible in that state.
     cache: FxHashMap<(StateId, u32), Option<StateId>>,
     /// The size of the states themselves, in bytes.
     heap: usize,
@@ -265,19 +275,19 @@ impl<S: Specification> SpecSteps<S> {
         (self.hooks.monitored)(&self.spec)
     }
 
-    /// Like [`CallInterner::subset`], but `answer` rewrites the response of each class.
+    /// Like [`CallInterner::subset`], but `rewrite_response` rewrites the response of each class.
     fn subset(
         &self,
         spec: S,
         classes: &[u32],
-        answer: &dyn Fn(u32, &S::Return) -> S::Return,
+        rewrite_response: &dyn Fn(u32, &S::Return) -> S::Return,
     ) -> (Object, Vec<u32>) {
         let mut interner = CallInterner::new(spec, self.hooks.clone());
         let classes = map_cached(classes, &mut |class| {
             let key = &self.keys[class as usize];
             interner.intern(ClassKey {
                 call: key.call.clone(),
-                returned: key.returned.as_ref().map(|it| answer(class, it)),
+                returned: key.returned.as_ref().map(|it| rewrite_response(class, it)),
                 completes: key.completes,
             })
         });
@@ -300,6 +310,7 @@ impl<S: Specification> SpecSteps<S> {
 }
 
 impl<S: Specification> HeapSize for SpecSteps<S> {
+    /// Returns the memory that searches have added, which `clear_cache` frees again.
     fn bytes(&self) -> usize {
         let bytes = self.bytes.load(Ordering::Relaxed);
         bytes.saturating_sub(self.baseline.bytes)

@@ -18,6 +18,15 @@
 //! | below `PrefixStates::FIRST` | the value with this symbol |
 //! | from `PrefixStates::FIRST` on | a prefix of a recorded string, which has no symbol |
 //! | `UNNAMED` | any value that is no prefix of a recorded value |
+//!
+//! Only the search can do without the real values. So there are three ways to run calls, which
+//! differ in the result of appending "a" to "b":
+//!
+//! | method | purpose | result |
+//! |---|---|---|
+//! | `step` | the search | `UNNAMED` |
+//! | `step_exactly` | real values for a counterexample | a new symbol for "ba" |
+//! | `replay` | verifying an order that the search found | "ba" in a buffer, without a symbol |
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -36,21 +45,25 @@ pub(crate) type KvExchange = (KvCall, Option<RegisterReturn<Symbol>>);
 struct KvSteps {
     /// The specification, which also owns the table of symbols.
     kv: Kv,
-    /// The call and the response of each class.
+    /// The call and the response of each class, by the number of the class.
     calls: Vec<KvExchange>,
     has_appends: bool,
     /// The beginnings of the lists or strings in the history. The result of an append matters only
     /// if it is one of them. `None` without appends, or if they cannot be indexed.
     prefixes: Option<Prefixes>,
-    /// The size of the symbol table before any search.
+    /// The size of the symbol table before any search. All recorded values are within it. Later
+    /// symbols are results of appends, and `clear_cache` removes them.
     baseline: InternerSize,
-    /// The bytes that the symbol table has grown beyond `baseline`. The limits check this before
-    /// every move.
+    /// The bytes that the symbol table has grown beyond `baseline`. The search's `Limiter` reads
+    /// this before every move, so that quick growth triggers an early check of the memory limit.
     grown: AtomicUsize,
 }
 
-/// Builds the object with these classes. Each comes with the number of the class that has the same
-/// call and an unknown response.
+/// Builds the `Object` for one key: its initial state, its classes and its steps.
+///
+/// Each class comes with the number of the class that has the same call and an unknown response.
+/// That class stands in for it when only the beginning of the history is checked, and the call is
+/// still open there.
 pub(super) fn object_of(
     initial: Symbol,
     mut symbols: Interner,
@@ -100,14 +113,16 @@ pub(super) fn object_of(
 /// strings. Nil counts as both.
 fn prefixes_of(initial: Symbol, symbols: &mut Interner, calls: &[KvExchange]) -> Option<Prefixes> {
     let (mut are_lists, mut are_texts) = (true, true);
-    let first = KvCall::Register(RegisterCall::Write(initial));
-    for call in calls.iter().map(|&(call, _)| call).chain([first]) {
+    // The initial value must have the same type, so treat it as one more write.
+    let initial_write = KvCall::Register(RegisterCall::Write(initial));
+    for call in calls.iter().map(|&(call, _)| call).chain([initial_write]) {
         match call {
             KvCall::Register(RegisterCall::Write(to) | RegisterCall::Cas { to, .. }) => {
                 are_lists &= to == Symbol::NULL || symbols.is_list(to);
                 are_texts &= to == Symbol::NULL || symbols.text(to).is_some();
             }
             KvCall::Register(RegisterCall::Read) => {}
+            // A string is appended to a string. Anything else is an element for a list.
             KvCall::Append(suffix) if symbols.text(suffix).is_some() => are_lists = false,
             KvCall::Append(_) => are_texts = false,
         }
@@ -121,7 +136,8 @@ fn prefixes_of(initial: Symbol, symbols: &mut Interner, calls: &[KvExchange]) ->
 }
 
 impl KvSteps {
-    fn texts(&self) -> Option<&TextPrefixes> {
+    /// Returns the index of prefixes, if the key has appends and its values are strings.
+    fn text_prefixes(&self) -> Option<&TextPrefixes> {
         match &self.prefixes {
             Some(Prefixes::Texts(texts)) => Some(texts),
             Some(Prefixes::Lists) | None => None,
@@ -154,17 +170,17 @@ impl DynSteps for KvSteps {
             return Some(UNNAMED);
         }
         let next = prefixes.append(&self.kv.symbols(), state, suffix);
-        // `step_exactly` may have interned this result later. No response contains a symbol that
-        // was added after the baseline, so such a state counts as unnamed too.
+        // `append` also finds the symbols that `step_exactly` has added since the baseline. No
+        // response contains such a value, so it must become `UNNAMED` like any other useless
+        // result.
         let next = next.filter(|&it| {
             it >= PrefixStates::FIRST || self.baseline.includes(Symbol::numbered(it))
         });
         Some(next.unwrap_or(UNNAMED))
     }
 
-    /// Takes the specification's step, which interns the result of an append. A counterexample uses
-    /// this to show real values. `step` and `replay` use it for the calls that need no special
-    /// care.
+    /// Takes the specification's step, which interns the result of an append. The other two methods
+    /// treat only appends specially, and call this for reads, writes and cas.
     fn step_exactly(&self, state: StateId, class: u32) -> Option<StateId> {
         let (call, returned) = &self.calls[class as usize];
         let state = Symbol::numbered(state);
@@ -182,7 +198,8 @@ impl DynSteps for KvSteps {
         // While this is set, it is the key's value, and `state` is out of date.
         let mut appended: Option<String> = None;
         for class in classes {
-            if let (KvCall::Append(suffix), Some(_)) = (self.calls[class as usize].0, self.texts())
+            if let (KvCall::Append(suffix), Some(_)) =
+                (self.calls[class as usize].0, self.text_prefixes())
             {
                 let symbols = self.kv.symbols();
                 let text = |symbol| symbols.text(symbol).unwrap_or_default();
@@ -192,7 +209,8 @@ impl DynSteps for KvSteps {
             }
 
             // Every call except a plain write compares the value, so it needs the string's symbol.
-            // A string without a symbol equals no recorded value, and neither does `UNNAMED`.
+            // If the string has none, it equals no recorded value. `UNNAMED` gives the same result
+            // in every comparison, so it can stand in for the string.
             let is_plain_write = matches!(
                 self.calls[class as usize],
                 (
@@ -206,7 +224,9 @@ impl DynSteps for KvSteps {
             }
 
             state = self.step_exactly(state, class)?;
-            // Keep the string as long as no symbol stands for it.
+            // If the state is still `UNNAMED`, the call has left the value unchanged, as a failed
+            // cas does. The next append then needs the string. Otherwise `state` is up to date
+            // again.
             appended = appended.filter(|_| state == UNNAMED);
         }
 
@@ -220,20 +240,25 @@ impl DynSteps for KvSteps {
         }
     }
 
-    /// Returns whether the specification itself, and so `step_exactly`, can run every call in
-    /// `UNNAMED`. Reads, writes and cas only compare symbols, so they can. An exact append needs
-    /// the real value, which `UNNAMED` has lost.
+    /// Returns whether `step_exactly` can run every call of this key in `UNNAMED`. The question
+    /// also arises without appends, because the search uses `UNNAMED` for any value that no later
+    /// call mentions. Reads, writes and cas only compare symbols, so they can run. An exact append
+    /// needs the real value, which `UNNAMED` has lost.
     fn supports_unnamed(&self) -> bool {
         !self.has_appends
     }
 
-    /// Updates `matters_until`, which has the last time at which each state matters to a call. A
-    /// prefix matters as long as any value that begins with it.
+    /// Updates `matters_until`, which has for each symbol the last time at which a call can see it.
+    /// If a read at time 9 returns "ab", then "a" matters until 9 too, because an append leads from
+    /// it to "ab".
+    ///
+    /// The prefixes without a symbol have no entry there. The result maps each of them to a string
+    /// that has one, and is empty for lists. Returns `None` if the key has no `prefixes`.
     fn propagate(&self, matters_until: &mut Vec<u32>) -> Option<PrefixStates> {
         self.prefixes
             .as_ref()?
             .propagate(&self.kv.symbols(), matters_until);
-        let prefixes = self.texts().map(|texts| texts.strings.clone());
+        let prefixes = self.text_prefixes().map(|it| it.strings.clone());
         Some(prefixes.unwrap_or_default())
     }
 
@@ -244,8 +269,10 @@ impl DynSteps for KvSteps {
 
     fn show(&self, state: StateId) -> Value {
         let symbols = self.kv.symbols();
-        let texts = self.texts().filter(|_| state >= PrefixStates::FIRST);
-        match texts.and_then(|texts| texts.locate(&symbols, state)) {
+        let text_prefixes = self
+            .text_prefixes()
+            .filter(|_| state >= PrefixStates::FIRST);
+        match text_prefixes.and_then(|it| it.locate(&symbols, state)) {
             Some((_, prefix)) => prefix.into(),
             None => symbols.value(Symbol::numbered(state)),
         }

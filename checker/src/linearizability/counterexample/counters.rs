@@ -1,19 +1,25 @@
-//! Finds a small proof that the history of an object that counts is not linearizable. Such an
-//! object is a counter, or a register that numbers its versions. Two responses, and the calls
-//! between them, are enough.
+//! Finds a small proof that the history of an object with a *count* is not linearizable. The count
+//! is the value of a counter, or the version of a register that numbers its versions.
 //!
-//! Either the two responses contradict each other, such as two values of one version. Or the second
-//! is out of bounds after the first, given the calls between them that must have changed the
-//! number. The bounds are those of [`crate::monitors::bounds`], which finds the violating call.
-//! This file computes them from their definition for a single pair, by visiting all other calls.
+//! The checker has refuted the history already, and has named a few calls, the *blamed* ones. The
+//! last of them is the *violating* call. This file looks for one other call, its *partner*, that
+//! shows what is wrong, in one of two ways:
+//!
+//! 1. The two responses contradict each other, such as two values of one version.
+//! 2. The count that the violating call found is out of bounds. A bound is the count after the
+//!    partner, plus the calls between the two. The bounds are those of [`crate::monitors::bounds`],
+//!    which finds the violating call. This file computes them from their definition for a single
+//!    pair, by visiting all other calls.
 //!
 //! The proof, or *evidence*, has two kinds of calls. The *needed* ones certainly took effect. The
-//! *optional* ones may have taken effect between the two responses, and could move the number
-//! towards the value that was seen. Even with all of them, the second response is out of bounds.
+//! *optional* ones may have taken effect between the pair, and could move the count towards the
+//! value that was found. Even with all of them, that value is out of bounds.
 //!
-//! For example, `read -> 5`, `add 2` and `read -> 6` come in a row. After the first two, the number
+//! For example, `read -> 5`, `add 2` and `read -> 6` come in a row. After the first two, the count
 //! is at least 7, so these three are the evidence. An `add -1` that overlaps them would lower the
 //! bound to 6, and then they would prove nothing.
+//!
+//! In the code, a `u32` that stands for a call is its index in `calls`.
 
 use super::certificate::{EvidenceCall, Recheck, recheck};
 use super::evidence::KeyEvidence;
@@ -28,8 +34,13 @@ use crate::specification::counter::{AddResult, Counter, CounterCall, CounterRetu
 /// The number of earlier calls that are tried as the violating call's partner, latest first.
 const PAIRS_MAX: usize = 64;
 
-/// Finds evidence made of the last `blamed` call, and another call that contradicts or bounds it.
-/// The `blamed` calls are those that the checker named when it refuted the history.
+/// The values of `sign`. To test an upper bound, the code multiplies all counts and deltas by -1,
+/// which turns it into a lower bound. So the comments below speak only of lower bounds.
+const LOWER_BOUND: i128 = 1;
+const UPPER_BOUND: i128 = -1;
+
+/// Finds evidence made of the violating call, which is the last of `blamed`, and a partner that
+/// contradicts or bounds it.
 pub(crate) fn evidence_of_two(
     object: &Object,
     calls: &[Call],
@@ -39,28 +50,30 @@ pub(crate) fn evidence_of_two(
     find_conflict(object, calls, blamed).or_else(|| out_of_bounds(object, calls, blamed, budget))
 }
 
-/// Finds a blamed call that contradicts the last one. The specification rules out both orders of
-/// the two calls, so no other check is necessary.
+/// Finds a blamed call that contradicts the violating one. The specification rules out both orders
+/// of the two calls, so no other check is necessary.
 fn find_conflict(object: &Object, calls: &[Call], blamed: &[u32]) -> Option<KeyEvidence> {
+    // Calls with the same arguments and response have the same *class*. A call of unknown outcome
+    // has no response that could contradict another.
     let class = |call: u32| {
         let call = &calls[call as usize];
         (!call.is_unknown()).then_some(call.class)
     };
-    let (&last, others) = blamed.split_last()?;
+    let (&violating, others) = blamed.split_last()?;
     let contradicts = |&other: &u32| {
-        let classes = class(other).zip(class(last));
+        let classes = class(other).zip(class(violating));
         classes.is_some_and(|(one, other)| object.steps.contradict(one, other))
     };
     let other = others.iter().copied().rfind(contradicts)?;
     Some(KeyEvidence {
-        needed: vec![other.min(last), other.max(last)],
+        needed: vec![other.min(violating), other.max(violating)],
         start: StartState::Anywhere,
         rechecked: Recheck::Holds,
         ..KeyEvidence::NONE
     })
 }
 
-/// Finds a call after which the count of the last blamed call is out of bounds.
+/// Finds a partner after which the count of the violating call is out of bounds.
 fn out_of_bounds(
     object: &Object,
     calls: &[Call],
@@ -80,87 +93,102 @@ fn out_of_bounds(
         return None;
     }
 
-    // Calls with the same arguments and response have the same *class*, and so the same effect.
+    // All calls of a class have the same effect on the count.
     let effect_of = |call: &Call| counting.effects[call.class as usize];
-    let (&last, others) = blamed.split_last()?;
-    let bounds = BoundCheck {
+    let (&violating, others) = blamed.split_last()?;
+    let check = BoundCheck {
         initial: counting.initial,
         effects_of_calls: calls.iter().map(effect_of).collect::<Option<_>>()?,
         calls,
-        last,
+        violating,
     };
-    bounds.latest_pair(others, budget)
+    check.latest_pair(others, budget)
 }
 
-/// A call that moves the number between the two calls of a pair.
+/// A call that may change the count between the partner and the violating call.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Shift {
-    /// The call's delta, multiplied by the sign of the bound, so that every bound is a lower bound.
+    /// The call's delta, multiplied by `sign`.
     adds: i128,
     call: u32,
 }
 
-/// Searches for a call that proves that the count seen by the call `last` is out of bounds.
+/// Searches for a partner that proves that the violating call found a count out of bounds.
 struct BoundCheck<'a> {
+    /// The count before the first call.
     initial: i128,
     calls: &'a [Call],
     /// For each call, the amount that it `adds`, and the count that it `leaves` behind, if its
     /// response reveals that.
     effects_of_calls: Vec<CountEffect>,
-    last: u32,
+    violating: u32,
 }
 
 impl BoundCheck<'_> {
-    /// Finds the latest call that proves that `last` is out of bounds. Tries the `blamed` calls and
-    /// the latest completed calls, and finally the initial value.
+    /// Returns the evidence of the latest partner that has some. A partner must have completed
+    /// before the violating call began, and must reveal the count. The candidates are the latest
+    /// such calls and the `blamed` ones. If none works, the initial count is tried in their place.
     fn latest_pair(&self, blamed: &[u32], budget: &Budget<'_>) -> Option<KeyEvidence> {
-        let last = self.calls[self.last as usize];
-        let begun = self.calls.partition_point(|it| it.invoked < last.invoked);
+        let violating = self.calls[self.violating as usize];
+        let begun = self
+            .calls
+            .partition_point(|it| it.invoked < violating.invoked);
         let before = (0..begun as u32).filter(|&call| {
-            self.value_after(call).is_some() && self.calls[call as usize].completed < last.invoked
+            self.count_after(call).is_some()
+                && self.calls[call as usize].completed < violating.invoked
         });
         let mut partners: Vec<u32> = before.collect();
-        // Negating a key sorts in descending order, so the latest calls come first.
+        // `!` inverts the bits of a key. That reverses the order, so the latest calls come first.
         sort_by_u64(&mut partners, |&call| {
             (!self.calls[call as usize].completed).into()
         });
         partners.truncate(PAIRS_MAX);
-        partners.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
+        partners.extend(blamed.iter().filter(|&&it| self.count_after(it).is_some()));
         sort_by_u64(&mut partners, |&call| (!call).into());
 
-        // `None` stands for the initial value.
+        // The partner `None` stands for the initial count.
         let partners = partners.into_iter().map(Some).chain([None]);
         let mut partners = partners.take_while(|_| budget.may_run());
-        let try_pair = |first, sign| self.try_pair(first, sign, budget);
-        // The sign 1 tests a lower bound, and -1 an upper bound.
-        partners.find_map(|first| try_pair(first, 1).or_else(|| try_pair(first, -1)))
+        let try_pair = |partner, sign| self.try_pair(partner, sign, budget);
+        partners.find_map(|partner| {
+            try_pair(partner, LOWER_BOUND).or_else(|| try_pair(partner, UPPER_BOUND))
+        })
     }
 
     /// Returns the count after a call, if the call completed and its response reveals the count.
-    fn value_after(&self, call: u32) -> Option<i128> {
+    fn count_after(&self, call: u32) -> Option<i128> {
         let known = !self.calls[call as usize].is_unknown();
         self.effects_of_calls[call as usize]
             .leaves
             .filter(|_| known)
     }
 
-    /// Returns the pair and the relevant calls between them, if `last` is out of bounds. Without
-    /// `first`, the initial value sets the bound. `sign` is 1 for a lower bound, and -1 for an
-    /// upper bound.
-    fn try_pair(&self, first: Option<u32>, sign: i128, budget: &Budget<'_>) -> Option<KeyEvidence> {
-        let last = self.calls[self.last as usize];
+    /// Returns the pair and the relevant calls between them, if the violating call found less than
+    /// the lowest count that is possible after `partner`. Without a partner, the initial count sets
+    /// the bound.
+    fn try_pair(
+        &self,
+        partner: Option<u32>,
+        sign: i128,
+        budget: &Budget<'_>,
+    ) -> Option<KeyEvidence> {
+        let violating = self.calls[self.violating as usize];
         // Subtract the call's own delta to get the count that it found.
-        let found =
-            sign * (self.value_after(self.last)? - self.effects_of_calls[self.last as usize].adds);
-        if first.is_some_and(|first| self.calls[first as usize].completed >= last.invoked) {
+        let found = sign
+            * (self.count_after(self.violating)?
+                - self.effects_of_calls[self.violating as usize].adds);
+        if partner
+            .is_some_and(|partner| self.calls[partner as usize].completed >= violating.invoked)
+        {
             return None;
         }
 
-        let start = sign * first.map_or(Some(self.initial), |first| self.value_after(first))?;
-        // `last` must have found at least `bound`.
+        let start =
+            sign * partner.map_or(Some(self.initial), |partner| self.count_after(partner))?;
+        // The count is lowest if only the certain raises happened, but all possible decreases.
         let mut bound = start
             + self
-                .shifts(first, sign)
+                .shifts(partner, sign)
                 .map(|shift| shift.adds)
                 .sum::<i128>();
         if bound <= found {
@@ -168,10 +196,10 @@ impl BoundCheck<'_> {
         }
 
         // Leave out the smallest raises, as long as the bound is still violated without them.
-        let (mut raises, lowers): (Vec<_>, Vec<_>) =
-            self.shifts(first, sign).partition(|shift| shift.adds > 0);
+        let (mut raises, decreases): (Vec<_>, Vec<_>) =
+            self.shifts(partner, sign).partition(|shift| shift.adds > 0);
         sort_with(&mut raises, Ord::cmp);
-        let mut needed: Vec<u32> = first.into_iter().chain([self.last]).collect();
+        let mut needed: Vec<u32> = partner.into_iter().chain([self.violating]).collect();
         for Shift { adds, call } in raises {
             if bound - adds > found {
                 bound -= adds;
@@ -181,58 +209,63 @@ impl BoundCheck<'_> {
         }
         needed.sort_unstable();
 
-        let optional: Vec<u32> = lowers.into_iter().map(|shift| shift.call).collect();
+        let optional: Vec<u32> = decreases.into_iter().map(|shift| shift.call).collect();
         Some(KeyEvidence {
-            rechecked: self.recheck(first, [&needed, &optional], budget),
+            rechecked: self.recheck(partner, [&needed, &optional], budget),
             needed,
             optional,
-            start: first.map_or(StartState::Initial, |_| StartState::Anywhere),
+            start: partner.map_or(StartState::Initial, |_| StartState::Anywhere),
             ..KeyEvidence::NONE
         })
     }
 
-    /// Returns the calls between the pair that certainly raise the number, and those that may lower
-    /// it.
-    fn shifts(&self, first: Option<u32>, sign: i128) -> impl Iterator<Item = Shift> {
-        let last = self.calls[self.last as usize];
-        let first_call = first.map(|first| self.calls[first as usize]);
-        (0..).zip(self.calls).filter_map(move |(number, call)| {
-            if number == self.last || Some(number) == first {
+    /// Returns the calls that certainly raise the count between the pair, and those that may lower
+    /// it there. A call of unknown outcome has a `completed` beyond all events, so it is never a
+    /// certain raise.
+    fn shifts(&self, partner: Option<u32>, sign: i128) -> impl Iterator<Item = Shift> {
+        let violating = self.calls[self.violating as usize];
+        let partner_call = partner.map(|partner| self.calls[partner as usize]);
+        (0..).zip(self.calls).filter_map(move |(index, call)| {
+            if index == self.violating || Some(index) == partner {
                 return None;
             }
 
-            let adds = sign * self.effects_of_calls[number as usize].adds;
-            let began_after_first = first_call.is_none_or(|first| first.completed < call.invoked);
-            let ended_before_first = first_call.is_some_and(|first| call.completed < first.invoked);
-            let raises = adds > 0 && began_after_first && call.completed < last.invoked;
-            let may_lower = adds < 0 && !ended_before_first && call.invoked <= last.completed;
-            (raises || may_lower).then_some(Shift { adds, call: number })
+            let adds = sign * self.effects_of_calls[index as usize].adds;
+            let began_after_partner =
+                partner_call.is_none_or(|partner| partner.completed < call.invoked);
+            let ended_before_partner =
+                partner_call.is_some_and(|partner| call.completed < partner.invoked);
+            let raises = adds > 0 && began_after_partner && call.completed < violating.invoked;
+            let may_lower =
+                adds < 0 && !ended_before_partner && call.invoked <= violating.completed;
+            (raises || may_lower).then_some(Shift { adds, call: index })
         })
     }
 
-    /// Checks the evidence by trying all orders on a plain counter, which starts at the count after
-    /// `first`.
+    /// Checks the evidence independently, by trying all orders of its calls on a plain counter. The
+    /// counter starts at the count after `partner`, so that call itself is left out.
     fn recheck(
         &self,
-        first: Option<u32>,
+        partner: Option<u32>,
         [needed, optional]: [&[u32]; 2],
         budget: &Budget<'_>,
     ) -> Recheck {
-        let initial = first.and_then(|first| self.value_after(first));
+        let initial = partner.and_then(|partner| self.count_after(partner));
         let needed = needed.iter().map(|&call| (call, true));
         let all = needed.chain(optional.iter().map(|&call| (call, false)));
-        let later: Vec<_> = all.filter(|&(call, _)| Some(call) != first).collect();
-        let timed: Option<Vec<_>> = later
+        let to_order: Vec<_> = all.filter(|&(call, _)| Some(call) != partner).collect();
+        let timed: Option<Vec<_>> = to_order
             .iter()
             .map(|&(call, _)| self.to_counter(call))
             .collect();
         let Some(timed) = timed else {
+            // A plain counter cannot take these calls, so only the computed bound vouches for them.
             return Recheck::OutOfBounds;
         };
 
         let counter = Counter::from(initial.unwrap_or(self.initial));
         let (object, calls) = Object::of_calls(counter, &timed);
-        let claimed = calls.into_iter().zip(later);
+        let claimed = calls.into_iter().zip(to_order);
         let claimed = claimed.map(|(call, (_, needed))| EvidenceCall { call, needed });
         let claimed: Vec<EvidenceCall> = claimed.collect();
 

@@ -3,6 +3,17 @@
 //! A `Witness` is the counterexample to the linearizability of one key, or of one *part* of it,
 //! such as an element of a set. `spec.model()` is `Some` if the user supplied the specification at
 //! run time.
+//!
+//! | function | example |
+//! |---|---|
+//! | `object_name` | `key 4 (a counter)` |
+//! | `claim`, for the sentence of a report | `process 3's dequeue of the queue returned 7` |
+//! | `label`, for lists and pictures | `dequeue -> 7` |
+//! | `describe_state` | `holds 3`, `is free` |
+//!
+//! A `WitnessOp` has an operation's name `f`, its argument `value`, and its response `seen`. A
+//! response that merely acknowledges the call is left out of `seen`. `Spec::returns_data` decides
+//! that.
 
 use tribunal_histories::Value;
 
@@ -68,26 +79,26 @@ impl Witness {
         if self.spec.is_register() {
             return claim_of_register(operation, &client, &object);
         }
-        let asked = self.describe_call(operation);
-        let answered = match (&operation.seen, operation.ending) {
+        let call = self.describe_call(operation);
+        let result = match (&operation.seen, operation.ending) {
             (Some(WitnessAnswer(value)), _) => format!("returned {}", brief(value)),
             (None, WitnessStatus::Fail) => "was refused".to_owned(),
             (None, _) => "succeeded".to_owned(),
         };
-        format!("{client}'s {asked} of {object} {answered}")
+        format!("{client}'s {call} of {object} {result}")
     }
 
-    /// Describes a call, such as `enqueue 3`. Leaves out an argument that the object's name already
-    /// contains.
+    /// Describes a call, such as `enqueue 3`. Leaves out an argument that the object's name or the
+    /// response already contains.
     fn describe_call(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
+        let is_in_object_name = self.part.as_ref() == Some(value);
         // The response of a multi-register repeats the whole transaction, with the results of its
         // reads.
-        let is_implied =
-            self.part.as_ref() == Some(value) || self.spec == Spec::MultiRegister && seen.is_some();
+        let is_in_response = self.spec == Spec::MultiRegister && seen.is_some();
         match value {
             Value::Null => f.clone(),
-            _ if is_implied => f.clone(),
+            _ if is_in_object_name || is_in_response => f.clone(),
             _ => format!("{f} {}", brief(value)),
         }
     }
@@ -100,10 +111,10 @@ impl Witness {
             return label;
         }
         if !self.spec.is_register() {
-            let asked = self.describe_call(operation);
+            let call = self.describe_call(operation);
             return match seen {
-                Some(WitnessAnswer(value)) => format!("{asked} -> {}", brief(value)),
-                None => asked,
+                Some(WitnessAnswer(value)) => format!("{call} -> {}", brief(value)),
+                None => call,
             };
         }
         match (seen, value) {
@@ -135,7 +146,7 @@ impl Witness {
             return shown_state_text(state);
         }
         match self.adjective(state, names) {
-            Some(how) => format!("is {how}"),
+            Some(adjective) => format!("is {adjective}"),
             None => format!("holds {}", self.in_words(state)),
         }
     }
@@ -143,19 +154,20 @@ impl Witness {
     /// Describes the states after the longest partial orders, as the end of a sentence.
     pub(crate) fn describe_ends(&self, names: ClientNames<'_>) -> String {
         // Use adjectives only if every state has one.
-        let how: Option<Vec<String>> = self
+        let adjectives: Option<Vec<String>> = self
             .states
             .iter()
             .map(|it| self.adjective(it, names))
             .collect();
-        let phrase = match (how.is_some(), self.states.len()) {
+        let phrase = match (adjectives.is_some(), self.states.len()) {
             (_, 0) => return String::new(),
             (true, 1) => "order leaves it",
             (true, _) => "orders leave it",
             (false, 1) => "order ends with",
             (false, _) => "orders end with",
         };
-        let words = how.unwrap_or_else(|| self.states.iter().map(|it| self.in_words(it)).collect());
+        let words =
+            adjectives.unwrap_or_else(|| self.states.iter().map(|it| self.in_words(it)).collect());
         format!("; the longest partial {phrase} {}", words.join(" or "))
     }
 
@@ -179,6 +191,7 @@ impl Witness {
         })
     }
 
+    /// Describes a state as a noun: `3 permits`, `2 copies`, or else its value.
     fn in_words(&self, state: &Value) -> String {
         match (self.spec, state) {
             (Spec::Semaphore, Value::Int(1)) => "1 permit".to_owned(),
@@ -228,6 +241,7 @@ fn holder_label(holder: &Value, names: ClientNames<'_>) -> String {
     }
 }
 
+/// Like `Witness::claim`, for a register.
 fn claim_of_register(operation: &WitnessOp, client: &str, key: &str) -> String {
     match (operation.f.as_str(), &operation.seen, &operation.value) {
         ("cas", seen, Value::List(pair)) if pair.len() == 2 => {
@@ -257,35 +271,41 @@ impl Spec {
             return true;
         }
 
-        let looks = is_lookup(f, answer);
+        let is_read = is_lookup(f, answer);
         if self.is_register() {
             // A delete may report how many keys it removed, and a cas may report a mismatch. A
             // response that repeats the argument is a mere acknowledgement.
             let is_count = matches!(answer, Value::Int(0 | 1) | Value::Bool(false));
             let counts_keys = f == "delete" && is_count && answer != argument;
-            return looks || counts_keys || f == "cas" && *answer == Value::Bool(false);
+            let reports_mismatch = f == "cas" && *answer == Value::Bool(false);
+            return is_read || counts_keys || reports_mismatch;
         }
 
-        // Nil, true and a copy of the argument are mere acknowledgements, except for some calls.
-        let takes = ["dequeue", "pop", "peek", "poll"];
-        let takes = takes.iter().any(|word| f.starts_with(word));
+        // Nil, true and a copy of the argument are mere acknowledgements. There are four
+        // exceptions, of which reads are the first.
+        //
+        // These calls return an element of a container, and nil says that it was empty.
+        let fetches = ["dequeue", "pop", "peek", "poll"];
+        let returns_element = fetches.iter().any(|word| f.starts_with(word));
         // In a set, `true` says that an add or a remove changed something.
-        let changes = matches!(self, Spec::Set | Spec::Multiset);
-        // A read-modify-write, such as an increment, returns the value that it found or left.
-        let is_changed_at_once = self == Spec::RmwRegister && !matches!(f, "write" | "cas");
+        let true_reports_change = matches!(self, Spec::Set | Spec::Multiset);
+        // A read-modify-write, such as an increment, returns the value that it found or left. Only
+        // for a plain read is nil such a value.
+        let returns_register = self == Spec::RmwRegister && !matches!(f, "write" | "cas");
         match answer {
             Value::Null | Value::Bool(true) if self == Spec::Counter => f == "read",
-            Value::Null if is_changed_at_once => f == "read",
-            _ if is_changed_at_once => true,
-            Value::Null => looks || takes,
-            Value::Bool(true) => looks || takes || changes,
-            _ => looks || takes || answer != argument,
+            Value::Null if returns_register => f == "read",
+            _ if returns_register => true,
+            Value::Null => is_read || returns_element,
+            Value::Bool(true) => is_read || returns_element || true_reports_change,
+            _ => is_read || returns_element || answer != argument,
         }
     }
 }
 
 /// Returns whether an operation reads the object, or is a transaction that does.
 fn is_lookup(f: &str, answer: &Value) -> bool {
+    // A transaction is a list of micro-operations, such as `["r", key, value]`.
     let reads = |micro: &Value| match micro {
         Value::List(parts) => matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r')),
         _ => false,

@@ -3,12 +3,14 @@
 //!
 //! An *order* here is a linearization. Suppose that the history of a queue, a stack, a deque or a
 //! priority queue has one. Take any subset of its elements, here called a *part*, and remove the
-//! calls on all other elements. The rest still has an order. Two kinds of call name no element:
+//! calls on all other elements. The rest still has an order. Three kinds of call name no element:
 //!
 //! - A removal with unknown outcome stays. If it took an element outside the part, it now has no
 //!   effect, which its unknown outcome allows.
 //! - A call that found the container empty may stay or go. With fewer elements, it still finds it
 //!   empty.
+//! - A call that sees only the container as a whole, such as `size`, must go. Its response would be
+//!   wrong for a part. It changes nothing, so the other calls do not need it.
 //!
 //! So if the calls on a part have no order, the whole history has none.
 //!
@@ -20,8 +22,10 @@
 //! calls on the elements 2 and 3 have no order, so the calls on 1 are not part of the evidence.
 //!
 //! `find` looks for such a part, `bisect` for the shortest prefix of the history that it refutes,
-//! and `shrink` removes its unnecessary elements. Each has a fixed allowance of work, measured in
-//! *moves*: decisions of a search, such as to put a call next in the order.
+//! and `shrink` removes its unnecessary elements. Each stops trying parts once its fixed
+//! *allowance* of work is used up, or the `Budget` of time and memory. A part that is not decided
+//! counts as having an order. The counterexample may then be larger than necessary, but it is still
+//! right.
 
 use std::sync::Arc;
 
@@ -34,8 +38,9 @@ use crate::linearizability::calls::object::{Call, ElementIndex, Object, Usage};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 
-/// The allowance for one `find`, `bisect` or `shrink`. The work is estimated by the next two
-/// constants; the moves that the searches really make are not counted.
+/// The allowance for one `find`, `bisect` or `shrink`, in *moves*: decisions of a search, such as
+/// to put a call next in the order. Only the two costs below are charged to it. A search that
+/// decides its part is free.
 const ALLOWANCE: u64 = 1 << 18;
 /// The flat charge for a part whose search stays undecided.
 const CHARGE_IF_UNDECIDED: u64 = 1 << 14;
@@ -64,7 +69,7 @@ pub(crate) struct ElementSet {
     with_empty: bool,
 }
 
-/// The calls on some elements, with only those elements in their responses.
+/// The history of a part: the calls on its elements, with only those elements in their responses.
 pub(crate) struct SubObject {
     pub(crate) object: Arc<Object>,
     /// The elements, if responses list all elements; otherwise empty.
@@ -95,9 +100,9 @@ impl<'a> ElementSearch<'a> {
             elements: self.blamed_elements(calls, blamed),
             with_empty: false,
         };
-        let last = blamed.last().map(|&call| calls[call as usize].completed);
-        let begun = calls.partition_point(|call| last.is_none_or(|last| call.invoked <= last));
-        let mut before = calls[..begun].iter().rev();
+        let blamed_end = blamed.last().map(|&call| calls[call as usize].completed);
+        let begun = calls.partition_point(|call| blamed_end.is_none_or(|end| call.invoked <= end));
+        let mut earlier_calls = calls[..begun].iter().rev();
 
         self.allowance_left = ALLOWANCE;
         loop {
@@ -118,7 +123,7 @@ impl<'a> ElementSearch<'a> {
             let wanted = 2 * part.elements.len().max(1);
             let had = part.elements.len();
             while part.elements.len() < wanted
-                && let Some(call) = before.next()
+                && let Some(call) = earlier_calls.next()
             {
                 part.elements.extend(self.element(call));
             }
@@ -149,13 +154,13 @@ impl<'a> ElementSearch<'a> {
             }
         }
 
-        let mut subset = self.project(calls, &part)?;
+        let mut projected = self.project(calls, &part)?;
         // `None` lets the checker choose its algorithms.
-        let mut checker = KeyChecker::new(&subset.object, subset.calls.clone(), None);
+        let mut checker = KeyChecker::new(&projected.object, projected.calls.clone(), None);
         if self.decide(&mut checker) == SearchStatus::Refuted {
-            subset.blame = checker.into_blame();
+            projected.blame = checker.into_blame();
         }
-        Some(subset)
+        Some(projected)
     }
 
     fn usage(&self, call: &Call) -> &Usage<u32> {
@@ -210,6 +215,7 @@ impl<'a> ElementSearch<'a> {
         let is_kept = |(_, call): &(u32, &Call)| match self.usage(call) {
             Usage::Element(element) => part.elements.contains(element),
             Usage::Any | Usage::Listed(_) => true,
+            // Without a response, a call that changes nothing cannot help to refute the part.
             Usage::None => part.with_empty && !call.is_unknown(),
             Usage::Whole => false,
         };
@@ -224,8 +230,8 @@ impl<'a> ElementSearch<'a> {
         if self.allowance_left == 0 || !self.budget.may_run() {
             return None;
         }
-        let subset = self.project(calls, part)?;
-        let mut checker = KeyChecker::new(&subset.object, subset.calls, None);
+        let projected = self.project(calls, part)?;
+        let mut checker = KeyChecker::new(&projected.object, projected.calls, None);
         self.decide(&mut checker).is_refuted()
     }
 
@@ -260,6 +266,7 @@ impl<'a> ElementSearch<'a> {
         })
     }
 
+    /// Searches for an order of a part, and charges the allowance if that stays undecided.
     fn decide(&mut self, checker: &mut KeyChecker) -> SearchStatus {
         let progress = checker.decide_within(MOVES_EACH, self.budget);
         if progress == SearchStatus::Paused {

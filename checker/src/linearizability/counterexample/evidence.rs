@@ -21,7 +21,8 @@
 //! 4. [`super::certificate`] checks the result independently.
 //!
 //! For example, a long history ends with `write 2`, a failed cas from 5, and `read -> 1` in a row.
-//! These three are a window: they have no order, whatever came before. The cas is not needed.
+//! These three are a window: they have no order, whatever came before. Step 2 drops the
+//! cas, because the other two still have none.
 //!
 //! Windows work only for objects like registers, whose calls name the states that they depend on.
 //! For other objects, steps 1 and 3 are skipped, and the evidence starts in the initial state. For
@@ -90,7 +91,7 @@ impl KeyEvidence {
         rechecked: Recheck::LimitMet,
     };
 
-    /// Gives the calls of a part their numbers in the whole history.
+    /// Gives the calls their numbers in the whole history, if the evidence was found in a subset.
     fn renumber(&mut self, call_ids: &[u32]) {
         for call in self.needed.iter_mut().chain(&mut self.optional) {
             *call = call_ids[*call as usize];
@@ -227,7 +228,7 @@ impl<'a> EvidenceShrinker<'a> {
             && let Some((from, until)) = self.find_window()
         {
             self.start = StartState::Anywhere;
-            self.shrink(from);
+            self.minimize_window(from);
             self.narrow_window(until);
             let has_no_order = true;
             return self.evidence(has_no_order);
@@ -264,16 +265,24 @@ impl<'a> EvidenceShrinker<'a> {
             return KeyEvidence::NONE;
         }
 
-        let part = self.selector.choose(&self.needed, self.from, self.start);
+        let subhistory = self.selector.choose(&self.needed, self.from, self.start);
         let calls_where = |needed: bool| {
-            let some = part.calls.iter().filter(|(_, it)| it.needed == needed);
+            let some = subhistory
+                .calls
+                .iter()
+                .filter(|(_, it)| it.needed == needed);
             some.map(|&(call, _)| call).collect()
         };
 
-        let claimed: Vec<_> = part.calls.iter().map(|&(_, it)| it).collect();
+        let claimed: Vec<_> = subhistory.calls.iter().map(|&(_, it)| it).collect();
         let rechecked = if has_no_order {
             self.budget.with_limiter(self.object, |limiter| {
-                recheck(self.object, &claimed, &part.starts(self.object), limiter)
+                recheck(
+                    self.object,
+                    &claimed,
+                    &subhistory.starts(self.object),
+                    limiter,
+                )
             })
         } else {
             Recheck::Fails
@@ -299,7 +308,7 @@ impl<'a> EvidenceShrinker<'a> {
             let from = all.saturating_sub(length);
             match self.is_window_refuted(from) {
                 Some(true) => return Some((from, until)),
-                decided => self.is_minimal &= decided.is_some(),
+                outcome => self.is_minimal &= outcome.is_some(),
             }
             if from == 0 || self.moves_left == 0 {
                 return None;
@@ -332,24 +341,31 @@ impl<'a> EvidenceShrinker<'a> {
         None
     }
 
-    /// Step 3: searches for the latest refuted window that begins before `until`. The first test is
-    /// for the window just after the first needed call began. If that has an order, so have all
-    /// later ones.
+    /// Step 3: searches for the latest refuted window that begins before `until`, a moment whose
+    /// window is not refuted.
+    ///
+    /// A later window only relaxes an earlier one, so if one has an order, all later ones have too.
+    /// That allows a bisection. Its first test is just after the first needed call began, which
+    /// ends the search at once if the window cannot be narrowed.
     fn narrow_window(&mut self, until: u32) {
-        let Some(&first) = self.needed.first() else {
+        let Some(&first_call) = self.needed.first() else {
             return;
         };
+        // `first` is the moment at which that call began.
         let after = self.timeline.moments[self.from as usize..].iter();
-        let first = self.from + after.take_while(|&&it| it != Moment::Begin(first)).count() as u32;
+        let first = self.from
+            + after
+                .take_while(|&&it| it != Moment::Begin(first_call))
+                .count() as u32;
 
-        // Bisect. The window from `low` has no order, and the window from `high` has one.
+        // Bisect. The window from `low` has no order, and that from `high` is not refuted.
         let (mut low, mut high) = (first, until);
         let mut middle = first + 1;
         while low + 1 < high {
             match self.is_window_refuted(middle) {
                 Some(true) => low = middle,
-                decided => {
-                    self.is_minimal &= decided.is_some();
+                outcome => {
+                    self.is_minimal &= outcome.is_some();
                     high = middle;
                 }
             }
@@ -357,7 +373,7 @@ impl<'a> EvidenceShrinker<'a> {
         }
 
         if low > first {
-            self.shrink(low);
+            self.minimize_window(low);
         } else {
             // Start at the first needed call. "Any state" covers whatever earlier calls did.
             self.from = first;
@@ -367,7 +383,7 @@ impl<'a> EvidenceShrinker<'a> {
     /// Returns whether the calls from the moment `from` on have no order, whatever the state was
     /// then.
     fn is_window_refuted(&mut self, from: u32) -> Option<bool> {
-        self.check_part(&self.begun_from(from), from, StartState::Anywhere)
+        self.is_subhistory_refuted(&self.begun_from(from), from, StartState::Anywhere)
     }
 
     /// Returns the completed calls that begin at or after the moment `from`.
@@ -380,8 +396,8 @@ impl<'a> EvidenceShrinker<'a> {
         begun.collect()
     }
 
-    /// Finds the needed calls in the window that begins at this moment.
-    fn shrink(&mut self, from: u32) {
+    /// Switches to the window that begins at this moment, and runs step 2 on all its calls.
+    fn minimize_window(&mut self, from: u32) {
         self.from = from;
         self.needed = self.begun_from(from);
         self.drop_calls(self.needed.clone());
@@ -408,8 +424,8 @@ impl<'a> EvidenceShrinker<'a> {
                         self.needed = kept;
                         calls.drain(at..until);
                     }
-                    decided => {
-                        are_all_decided &= decided.is_some();
+                    outcome => {
+                        are_all_decided &= outcome.is_some();
                         at = until;
                     }
                 }
@@ -434,7 +450,7 @@ impl<'a> EvidenceShrinker<'a> {
         if needed.is_empty() {
             return Some(false);
         }
-        self.check_part(needed, self.from, self.start)
+        self.is_subhistory_refuted(needed, self.from, self.start)
     }
 
     fn is_exhausted(&mut self) -> bool {
@@ -446,14 +462,19 @@ impl<'a> EvidenceShrinker<'a> {
 
     /// Searches one sub-history for an order, and charges the work to `moves_left`. Returns true if
     /// there is none.
-    fn check_part(&mut self, needed: &[u32], from: u32, start: StartState) -> Option<bool> {
+    fn is_subhistory_refuted(
+        &mut self,
+        needed: &[u32],
+        from: u32,
+        start: StartState,
+    ) -> Option<bool> {
         if self.is_exhausted() {
             return None;
         }
 
-        let part = self.selector.choose(needed, from, start);
+        let subhistory = self.selector.choose(needed, from, start);
         // The preparation has a cost, too.
-        let prepared = part.calls.len() as u64 / CALLS_PER_MOVE;
+        let prepared = subhistory.calls.len() as u64 / CALLS_PER_MOVE;
         self.moves_left = self.moves_left.saturating_sub(prepared);
         if self.is_exhausted() {
             return None;
@@ -462,7 +483,8 @@ impl<'a> EvidenceShrinker<'a> {
         let given = self.moves_left.min(MOVES_EACH);
         let mut unused = given;
         let object = self.object;
-        let search = |limiter: &mut Limiter<'_>| part.is_refuted(object, &mut unused, limiter);
+        let search =
+            |limiter: &mut Limiter<'_>| subhistory.is_refuted(object, &mut unused, limiter);
         let refuted = self.budget.with_limiter(object, search);
         self.moves_left -= given - unused;
         refuted

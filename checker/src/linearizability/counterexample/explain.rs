@@ -16,6 +16,10 @@
 //! reveals nothing has no call. Calls with the same arguments and response share another number,
 //! their *class*.
 //!
+//! The times of a call, `invoked` and `completed`, are *positions* among all events of the history,
+//! and so is the end of a prefix, `until`. A report shows the *index* that each event was recorded
+//! with instead.
+//!
 //! A *user's model* (`spec.model()`) is a specification that a user supplies at run time, such as a
 //! program in another language.
 
@@ -66,42 +70,49 @@ const MODEL_KEYS_SHOWN: usize = 3;
 /// The number of calls of a user's model among which the smallest evidence is always found.
 const FEW_CALLS: u32 = 16;
 
-/// Builds the counterexamples of the `refuted` keys, or of some of them if there are many. The
+/// Builds the counterexamples of the refuted keys, or of some of them if there are many. The
 /// shortest prefix comes first.
 pub(crate) fn witnesses<'a>(
-    recording: &Prepared<'_>,
-    mut refuted: Vec<&KeyJob<'a>>,
+    prepared: &Prepared<'_>,
+    mut refuted_keys: Vec<&KeyJob<'a>>,
     budget: &Budget<'_>,
 ) -> Vec<Witness> {
-    if refuted.iter().any(|job| job.key.spec.model().is_some()) {
-        return witnesses_of_model(recording, refuted, budget);
+    if refuted_keys
+        .iter()
+        .any(|job| job.key.spec.model().is_some())
+    {
+        return witnesses_of_model(prepared, refuted_keys, budget);
     }
 
     // Finding a key's first refuted prefix is expensive, so start with the keys whose blamed call
     // completes earliest.
-    sort_by_u64(&mut refuted, |job| {
+    sort_by_u64(&mut refuted_keys, |job| {
         job.key.completion_of(job.blamed_call()).into()
     });
-    let others = refuted.split_off(refuted.len().min(KEYS_SHOWN));
-    let prefix = |job: &KeyJob<'a>| (job.key, first_refuted(job.key, job, budget));
-    let mut all: Vec<_> = refuted.into_iter().map(prefix).collect();
+    let later_keys = refuted_keys.split_off(refuted_keys.len().min(KEYS_SHOWN));
+    let with_prefix = |job: &KeyJob<'a>| (job.key, first_refuted(job.key, job, budget));
+    let mut shown: Vec<_> = refuted_keys.into_iter().map(with_prefix).collect();
 
-    for job @ KeyJob { key, .. } in others {
+    for job @ KeyJob { key, .. } in later_keys {
         // A search may blame a late call although the key is refuted earlier. So test whether this
         // key is refuted within the shortest prefix so far.
-        let until = all.iter().map(|(_, first)| first.until).min().unwrap_or(0);
+        let until = shown
+            .iter()
+            .map(|(_, prefix)| prefix.until)
+            .min()
+            .unwrap_or(0);
         let moves = moves_for(key.spec, key.operations.len()).to_show;
         if refutes(key, until, moves, budget) == Some(true) {
-            all.push(prefix(job));
+            shown.push(with_prefix(job));
         }
     }
 
     // The sort is stable, so equal prefixes keep their order.
-    all.sort_by_key(|(_, first)| first.until);
-    all.truncate(KEYS_SHOWN);
+    shown.sort_by_key(|(_, prefix)| prefix.until);
+    shown.truncate(KEYS_SHOWN);
 
-    let witness = |(key, first)| Refutation::new(recording, key, first, budget).witness();
-    all.into_iter().map(witness).collect()
+    let witness = |(key, prefix)| Refutation::new(prepared, key, prefix, budget).witness();
+    shown.into_iter().map(witness).collect()
 }
 
 /// Builds the counterexamples for a user's model.
@@ -111,42 +122,44 @@ pub(crate) fn witnesses<'a>(
 /// other calls on the key. That is only possible if they are few, so keys that fail early come
 /// first.
 fn witnesses_of_model(
-    recording: &Prepared<'_>,
-    mut refuted: Vec<&KeyJob<'_>>,
+    prepared: &Prepared<'_>,
+    mut refuted_keys: Vec<&KeyJob<'_>>,
     budget: &Budget<'_>,
 ) -> Vec<Witness> {
-    refuted.sort_by_cached_key(|job| {
+    refuted_keys.sort_by_cached_key(|job| {
         let event = job.key.completion_of(job.blamed_call());
-        // All keys that fail within `FEW_CALLS` are equally easy, so the event decides among them.
-        (job.blamed_call().max(Some(FEW_CALLS)), event)
+        // The number of the blamed call tells how many calls precede it. All keys that fail within
+        // `FEW_CALLS` are equally easy, so the event decides among them.
+        let difficulty = job.blamed_call().max(Some(FEW_CALLS));
+        (difficulty, event)
     });
-    refuted.truncate(MODEL_KEYS_SHOWN);
+    refuted_keys.truncate(MODEL_KEYS_SHOWN);
 
     let witness = |job: &KeyJob<'_>| {
-        let first = first_refuted(job.key, job, budget);
-        Refutation::new(recording, job.key, first, budget).witness()
+        let prefix = first_refuted(job.key, job, budget);
+        Refutation::new(prepared, job.key, prefix, budget).witness()
     };
-    refuted.into_iter().map(witness).collect()
+    refuted_keys.into_iter().map(witness).collect()
 }
 
 /// Builds the counterexample of a key in a history with *ties*: events to which a coarse clock gave
 /// the same time. Their order in the history is only a guess. A prefix would depend on that guess,
 /// so the counterexample shows only the longest partial orders.
 pub(crate) fn witness_of_tied(
-    recording: &Prepared<'_>,
+    prepared: &Prepared<'_>,
     key: &KeyHistory,
     mut furthest: FurthestOrders,
 ) -> Witness {
     // `NEVER - 1` lies after every event, so these are the calls of the whole history.
     let (calls, op_ids) = key.calls(NEVER - 1);
-    // Recompute the final states, because the object has forgotten the states of the search.
+    // The object drops its table of states after a search, so compute the final states again.
     let orders = furthest.orders.iter();
     furthest.states = Vec::from_iter(orders.filter_map(|it| key.object.state_after(&calls, it)));
 
     let completions = calls.iter().filter(|it| !it.is_unknown());
     let until = completions.map(|it| it.completed).max().unwrap_or(0);
     let refutation = Refutation {
-        recording,
+        prepared,
         key,
         object: &key.object,
         until,
@@ -238,13 +251,16 @@ fn analyze_window(
 
 /// The analysis of one refuted prefix, from which its `Witness` is built.
 struct Refutation<'a> {
-    recording: &'a Prepared<'a>,
+    /// The whole history, with each invocation paired with its completion.
+    prepared: &'a Prepared<'a>,
     key: &'a KeyHistory,
+    /// The key's specification, as steps between numbered states.
     object: &'a Object,
-    /// The event that ends the refuted prefix.
+    /// The position of the event that ends the refuted prefix.
     until: u32,
     /// True if it is certain that no shorter prefix is refuted.
     is_shortest: bool,
+    /// The calls of the prefix.
     calls: Vec<Call>,
     /// The operation of each of `calls`.
     op_ids: Vec<u32>,
@@ -255,22 +271,22 @@ struct Refutation<'a> {
 
 impl<'a> Refutation<'a> {
     fn new(
-        recording: &'a Prepared<'a>,
+        prepared: &'a Prepared<'a>,
         key: &'a KeyHistory,
-        first: RefutedPrefix<'_>,
+        prefix: RefutedPrefix<'_>,
         budget: &Budget<'_>,
     ) -> Self {
         let RefutedPrefix {
             until, is_shortest, ..
-        } = first;
+        } = prefix;
         let (calls, op_ids) = key.calls(until);
         // Without a search, blame the call that ends the shortest prefix.
         let ends_it = |call: &Call| call.completed == until;
         let last = calls.iter().position(ends_it).map(|call| call as u32);
-        let (furthest, evidence) = analyze_prefix(key, &calls, last, first, budget)
+        let (furthest, evidence) = analyze_prefix(key, &calls, last, prefix, budget)
             .unwrap_or_else(|| (FurthestOrders::empty(last), KeyEvidence::NONE));
         Refutation {
-            recording,
+            prepared,
             key,
             object: &key.object,
             until,
@@ -285,7 +301,7 @@ impl<'a> Refutation<'a> {
     fn witness(&self) -> Witness {
         let orders = self.furthest.orders.iter();
         let orders: Vec<Order> = orders.map(|order| self.order(order)).collect();
-        let first = orders.first();
+        let longest = orders.first();
 
         let refuted = self.refuted_call();
         let element_never_added = self.element_never_added();
@@ -315,7 +331,7 @@ impl<'a> Refutation<'a> {
             part: self.key.part.clone(),
             spec: self.key.spec,
             prefix: self.prefix(),
-            window: self.window(),
+            window: self.span_of_evidence(),
             optional: self.show_evidence(&self.evidence.optional),
             elements,
             needed,
@@ -327,9 +343,9 @@ impl<'a> Refutation<'a> {
             states: states.map(|&state| self.value(state)).collect(),
             open: self.open_operations(),
             faults: self.faults(),
-            skipped: first.map_or(0, |order| order.skipped),
-            before: first.map_or(self.value(self.object.initial), |it| it.before.clone()),
-            steps: first.map_or(Vec::new(), |order| order.steps.clone()),
+            skipped: longest.map_or(0, |order| order.skipped),
+            before: longest.map_or(self.value(self.object.initial), |it| it.before.clone()),
+            steps: longest.map_or(Vec::new(), |order| order.steps.clone()),
             orders,
         };
 
@@ -381,7 +397,7 @@ impl<'a> Refutation<'a> {
     /// Returns the operations that are open at the end of the prefix.
     fn open_operations(&self) -> Vec<WitnessOp> {
         let open = self.op_ids.iter().filter(|&&operation| {
-            let pair = self.recording.pairs[operation as usize];
+            let pair = self.prepared.pairs[operation as usize];
             // A user's model may allow stale reads. The checker moves their calls back to the key's
             // first event, so the prefix has such a call even if the read really began later. Test
             // the real invocation, to leave those out.
@@ -419,25 +435,28 @@ impl<'a> Refutation<'a> {
     /// A user's model may declare that a read only has to be correct eventually. For such a read,
     /// returns the time since the first read of the same name on the key.
     fn time_waited(&self, read: &KeyOp) -> Option<Duration> {
-        // This needs the full events. Other histories may be packed into a compact form without
-        // them, but the history of a model never is.
+        // Stop here for a built-in specification. Its history may be stored in a packed form, which
+        // lacks the `events` that are indexed below.
         self.key.spec.model()?;
         let invocation_of = |op: &KeyOp| {
-            let pair = self.recording.pairs[op.operation as usize];
-            &self.recording.history.events[pair.invoked as usize]
+            let pair = self.prepared.pairs[op.operation as usize];
+            &self.prepared.history.events[pair.invoked as usize]
         };
 
-        let last = invocation_of(read);
-        if !self.key.spec.is_eventual(&last.f) {
+        let this_read = invocation_of(read);
+        if !self.key.spec.is_eventual(&this_read.f) {
             return None;
         }
         let mut invocations = self.key.operations.iter().map(invocation_of);
-        let first = invocations.find(|it| it.f == last.f)?;
-        Some(Duration::from_nanos(last.time.saturating_sub(first.time)))
+        let first_read = invocations.find(|it| it.f == this_read.f)?;
+        let nanos = this_read.time.saturating_sub(first_read.time);
+        Some(Duration::from_nanos(nanos))
     }
 
-    /// Returns the range of events that the evidence covers.
-    fn window(&self) -> Window {
+    /// Returns the range of events that the evidence covers. Evidence that holds from any state
+    /// begins at its first needed call. Evidence that relies on the initial state begins with the
+    /// key.
+    fn span_of_evidence(&self) -> Window {
         let invoked = |&call: &u32| self.calls[call as usize].invoked;
         let of_evidence = self.evidence.needed.iter().map(invoked).min();
         let of_key = self.key.operations.first().map(|it| it.invoked);
@@ -455,8 +474,10 @@ impl<'a> Refutation<'a> {
 
     /// Describes the end of a partial order, and the operations that do not fit.
     fn order(&self, order: &[u32]) -> Order {
-        let reached = self.furthest.refuted.map(|call| self.completed(call));
-        let reached = reached.unwrap_or(self.until);
+        // The order is stuck at the completion of the refuted call, or else at the end of the
+        // prefix.
+        let stuck_at = self.furthest.refuted.map(|call| self.completed(call));
+        let stuck_at = stuck_at.unwrap_or(self.until);
 
         // A call outside the order is missing if it had completed, and otherwise still pending.
         let mut placed = vec![false; self.calls.len()];
@@ -465,7 +486,7 @@ impl<'a> Refutation<'a> {
         }
         let left = (0..self.calls.len() as u32).filter(|&call| !placed[call as usize]);
         let (missing, pending): (Vec<u32>, Vec<u32>) =
-            left.partition(|&call| self.completed(call) <= reached);
+            left.partition(|&call| self.completed(call) <= stuck_at);
 
         // Only the last steps are shown, each with the state after it.
         let skipped = order.len().saturating_sub(STEPS_SHOWN);
@@ -486,7 +507,7 @@ impl<'a> Refutation<'a> {
         let changes = |call: &&u32| {
             let invoked = self.calls[**call as usize].invoked;
             let next = self.object.step_as_specified(self.class(**call), state);
-            invoked <= reached && next.is_some_and(|next| next != state)
+            invoked <= stuck_at && next.is_some_and(|next| next != state)
         };
         let next = pending.iter().rev().filter(changes).take(NEXT_SHOWN);
 
@@ -515,8 +536,8 @@ impl<'a> Refutation<'a> {
         self.calls[call as usize].completed
     }
 
-    fn event_index(&self, place: u32) -> u64 {
-        self.recording.index_at(place)
+    fn event_index(&self, position: u32) -> u64 {
+        self.prepared.index_at(position)
     }
 
     fn show_call(&self, call: u32) -> WitnessOp {
@@ -528,8 +549,8 @@ impl<'a> Refutation<'a> {
     }
 
     fn show_operation(&self, operation: u32) -> WitnessOp {
-        let pair = self.recording.pairs[operation as usize];
-        let it = self.recording.operation(pair);
+        let pair = self.prepared.pairs[operation as usize];
+        let it = self.prepared.operation(pair);
         // An operation that completes after the prefix is shown as open, without its response.
         let in_prefix = pair.completed.is_some_and(|at| at <= self.until);
         let completed = it.completed.filter(|_| in_prefix);
@@ -562,7 +583,7 @@ impl<'a> Refutation<'a> {
     }
 
     fn faults(&self) -> Vec<Fault> {
-        let faults = faults(self.recording.history, self.event_index(self.until));
+        let faults = faults(self.prepared.history, self.event_index(self.until));
         let shown = faults.iter().map(|fault| {
             let words = fault.words.iter().map(|word| match word {
                 Value::Text(text) => text.clone(),
@@ -611,16 +632,16 @@ impl<'a> Refutation<'a> {
         };
 
         let initial = self.value(self.object.initial);
-        let is_there = matches!(&initial, Value::List(all) if all.contains(&element));
-        let puts = |&operation: &u32| self.may_add(operation, &element);
-        let is_put = is_there || self.op_ids.iter().any(puts);
-        (element != Value::Null && !is_put).then_some(element)
+        let is_initial = matches!(&initial, Value::List(all) if all.contains(&element));
+        let adds_it = |&operation: &u32| self.may_add(operation, &element);
+        let has_source = is_initial || self.op_ids.iter().any(adds_it);
+        (element != Value::Null && !has_source).then_some(element)
     }
 
     /// Returns whether an operation adds, or may add, this element.
     fn may_add(&self, operation: u32, element: &Value) -> bool {
-        let invoked = self.recording.pairs[operation as usize].invoked;
-        let argument = &*self.recording.value_at(invoked);
+        let invoked = self.prepared.pairs[operation as usize].invoked;
+        let argument = &*self.prepared.value_at(invoked);
         match self.key.spec {
             Spec::VersionedRegister => contains_value(argument, element),
             _ => argument == element,
@@ -631,15 +652,18 @@ impl<'a> Refutation<'a> {
     /// refuted value.
     fn failed_writer(&self, element_never_added: Option<&Value>) -> Option<WitnessOp> {
         let wanted = self.needed_state();
-        let wrote = |done: &KeyOp| match (element_never_added, wanted.zip(done.class())) {
-            (Some(put), _) => self.may_add(done.operation, put),
+        let would_have_written = |op: &KeyOp| match (element_never_added, wanted.zip(op.class())) {
+            (Some(element), _) => self.may_add(op.operation, element),
             (None, state_and_class) => {
                 state_and_class.is_some_and(|(wanted, class)| self.may_write(class, wanted))
             }
         };
-        let has_failed = |done: &&KeyOp| self.recording.kind_at(done.completed) == Kind::Fail;
-        let failed = self.completed_ops().filter(has_failed).find(|it| wrote(it));
-        failed.map(|done| self.show_operation(done.operation))
+        let has_failed = |op: &&KeyOp| self.prepared.kind_at(op.completed) == Kind::Fail;
+        let failed = self
+            .completed_ops()
+            .filter(has_failed)
+            .find(|it| would_have_written(it));
+        failed.map(|op| self.show_operation(op.operation))
     }
 
     /// Returns whether a call can write the state `wanted`, as far as that is known without the

@@ -3,7 +3,7 @@
 //!
 //! Every prefix of a linearizable history is linearizable (calls that complete later are open in
 //! it), so there is a shortest prefix without an order. The search of the whole history shows where
-//! to look: no order explains one completion, and the prefix before it is correct. Usually, the
+//! to look: no order explains one completion, and the prefix before it has an order. Usually, the
 //! prefix up to that completion has no order. The shortest prefix is longer only if an operation is
 //! still open at that completion, and fails later.
 //!
@@ -45,7 +45,8 @@ const CONFIRMING_MOVES_EXTRA: u64 = 1 << 17;
 
 /// The numbers of moves that the searches for a counterexample may make.
 pub(crate) struct MoveLimits {
-    /// The limit for refuting a prefix. A prefix that is not refuted by then counts as correct.
+    /// The limit for refuting a prefix. A prefix that is not refuted by then is assumed to have an
+    /// order.
     pub(crate) to_refute: u64,
     /// The limit for finding all the longest partial orders, which the counterexample shows. That
     /// search must try every order, and may not finish if a cheaper method refuted the prefix.
@@ -93,6 +94,8 @@ pub(crate) fn first_refuted<'a>(
     job: &KeyJob<'_>,
     budget: &'a Budget<'a>,
 ) -> RefutedPrefix<'a> {
+    // The candidates for the end of the prefix. The last one includes all completions, and so is
+    // known to be refuted.
     let from = key.completion_of(job.furthest);
     let mut prefix_ends = completions_from(key, from);
     if prefix_ends.is_empty() {
@@ -108,12 +111,13 @@ pub(crate) fn first_refuted<'a>(
     // If a window refuted the history, it shows where to look, and one search confirms the prefix.
     if let Some(window) = job.window {
         let first = first_refuted_by(window, key, &prefix_ends, budget);
+        // This limit also applies to the searches further down.
         moves = CONFIRMING_MOVES_PER_CALL * key.operations.len() as u64 + CONFIRMING_MOVES_EXTRA;
-        let is_earlier_refuted = refutes_last(key, &prefix_ends[..first], moves, budget);
-        if is_earlier_refuted != Some(true) {
+        let shorter = check_longest(key, &prefix_ends[..first], moves, budget);
+        if shorter != ShorterPrefixes::OneIsRefuted {
             return RefutedPrefix {
                 until: prefix_ends[first],
-                is_shortest: is_earlier_refuted == Some(false),
+                is_shortest: shorter == ShorterPrefixes::AllHaveOrders,
                 refuting_elements: None,
                 window: Some(window),
             };
@@ -126,15 +130,15 @@ pub(crate) fn first_refuted<'a>(
     let mut element_search = ElementSearch::new(&key.object, budget);
     if let Some(elements) = &mut element_search
         && let calls = key.all_calls().collect::<Vec<_>>()
-        && let Some(part) = elements.find(&calls, &job.blame)
+        && let Some(element_set) = elements.find(&calls, &job.blame)
     {
-        let first = elements.bisect(key, &part, &prefix_ends);
-        let is_earlier_refuted = refutes_last(key, &prefix_ends[..first], moves, budget);
-        if is_earlier_refuted != Some(true) {
+        let first = elements.bisect(key, &element_set, &prefix_ends);
+        let shorter = check_longest(key, &prefix_ends[..first], moves, budget);
+        if shorter != ShorterPrefixes::OneIsRefuted {
             return RefutedPrefix {
                 until: prefix_ends[first],
-                is_shortest: is_earlier_refuted == Some(false),
-                refuting_elements: element_search.map(|elements| (elements, part)),
+                is_shortest: shorter == ShorterPrefixes::AllHaveOrders,
+                refuting_elements: element_search.map(|elements| (elements, element_set)),
                 window: None,
             };
         }
@@ -144,8 +148,8 @@ pub(crate) fn first_refuted<'a>(
 
     let mut prefix = shortest_refuted(key, job, &prefix_ends, moves, budget);
     prefix.refuting_elements = element_search.and_then(|mut elements| {
-        let part = find_refuting_elements(&mut elements, key, prefix.until)?;
-        Some((elements, part))
+        let element_set = find_refuting_elements(&mut elements, key, prefix.until)?;
+        Some((elements, element_set))
     });
     prefix
 }
@@ -173,9 +177,9 @@ fn first_refuted_by(
 
     let is_refuted_at = |end: u32| {
         let (calls, _) = key.calls(end);
-        let mut left = WINDOW_MOVES;
+        let mut moves_left = WINDOW_MOVES;
         let is_refuted = budget.with_limiter(&key.object, |limiter| {
-            window.is_refuted(&key.object, &calls, &mut left, limiter)
+            window.is_refuted(&key.object, &calls, &mut moves_left, limiter)
         });
         is_refuted == Some(true)
     };
@@ -189,27 +193,39 @@ fn first_refuted_by(
         let first_refuted = untested.partition_point(|&end| !is_refuted_at(end));
         ends[first_refuted]
     };
-    prefix_ends.partition_point(|&place| place < until)
+    prefix_ends.partition_point(|&event| event < until)
 }
 
-/// Like [`refutes`], for the prefix that ends at the last of `prefix_ends`. Returns false if
-/// `prefix_ends` is empty.
-fn refutes_last(
+/// The result of checking the prefixes before the one that a shortcut has found.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ShorterPrefixes {
+    AllHaveOrders,
+    OneIsRefuted,
+    Undecided,
+}
+
+/// Checks the prefixes that end at `prefix_ends`, with one search of the longest. If that has an
+/// order, so have all the others.
+fn check_longest(
     key: &KeyHistory,
     prefix_ends: &[u32],
     moves: u64,
     budget: &Budget<'_>,
-) -> Option<bool> {
-    match prefix_ends.last() {
-        Some(&place) => refutes(key, place, moves, budget),
-        None => Some(false),
+) -> ShorterPrefixes {
+    let Some(&longest) = prefix_ends.last() else {
+        return ShorterPrefixes::AllHaveOrders;
+    };
+    match refutes(key, longest, moves, budget) {
+        Some(true) => ShorterPrefixes::OneIsRefuted,
+        Some(false) => ShorterPrefixes::AllHaveOrders,
+        None => ShorterPrefixes::Undecided,
     }
 }
 
 /// Returns the positions of the key's completions from the event `from` on, in ascending order.
 fn completions_from(key: &KeyHistory, from: u32) -> Vec<u32> {
     let completed = key.operations.iter().map(|operation| operation.completed);
-    let later = completed.filter(|&place| place != NEVER && place >= from);
+    let later = completed.filter(|&event| event != NEVER && event >= from);
     let mut prefix_ends: Vec<u32> = later.collect();
     prefix_ends.sort_unstable();
     prefix_ends
@@ -266,7 +282,7 @@ fn shortest_refuted<'a>(
     let (mut low, mut high) = (0, prefix_ends.len() - 1);
     while low < high {
         let next = match stride {
-            Stride::AtBlamedCall => prefix_ends.partition_point(|&place| place < blamed),
+            Stride::AtBlamedCall => prefix_ends.partition_point(|&event| event < blamed),
             Stride::Back(step) => high.saturating_sub(step),
             Stride::Forward(step) => low + step - 1,
             Stride::Bisect => low + (high - low) / 2,
@@ -279,7 +295,7 @@ fn shortest_refuted<'a>(
         } else {
             low = next + 1;
         }
-        // An undecided prefix was treated as correct, so the result may not be the shortest.
+        // An undecided prefix is assumed to have an order, so the result may not be the shortest.
         is_shortest &= is_refuted.is_some();
         stride = stride.after(is_refuted == Some(true));
     }

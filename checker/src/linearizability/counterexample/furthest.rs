@@ -5,7 +5,16 @@
 //! such state.
 //!
 //! A *search* here tries orders of the calls. A *move* is one decision of a search, such as to put
-//! a call next in the order. Moves also measure its work.
+//! a call next in the order. Moves also measure its work. Calls are given by their indices.
+//!
+//! The caller passes in the *blamed* call, which is where it expects the orders to end: the read in
+//! the example. `search.furthest()` is the call at which a search is really stuck. There are two
+//! entry points:
+//!
+//! - `find_furthest` tries all orders. If that takes too long, it settles for a single order that
+//!   gets as far as the blamed call.
+//! - `orders_up_to` is for a blamed call that is already known to be a dead end. It stops soon
+//!   after it has reached that call.
 
 use std::sync::Arc;
 
@@ -17,11 +26,12 @@ use crate::linearizability::engines::depth_first::{DepthFirst, depth_first};
 use crate::linearizability::engines::search::SearchStatus;
 use crate::linearizability::engines::timeline::Timeline;
 
+/// The most orders, and states, that a counterexample shows.
 const ORDERS_SHOWN: usize = 8;
 
-/// The number of moves for which a search continues after it has reached the refuted call. That is
-/// enough to reorder the last few calls, which decide the state.
-const MOVES_IN_TURN: u64 = 1 << 12;
+/// `orders_up_to` runs its search in slices of this many moves, and for one more slice after it has
+/// reached the blamed call. That is enough to reorder the last few calls, which decide the state.
+const MOVES_IN_SLICE: u64 = 1 << 12;
 
 #[derive(Clone)]
 pub(crate) struct FurthestOrders {
@@ -43,8 +53,7 @@ impl FurthestOrders {
     }
 }
 
-/// Finds the longest partial orders of refuted calls, within `moves`. `blamed` is the call at which
-/// they probably end.
+/// Finds the longest partial orders of a timeline that has no complete order, within `moves`.
 pub(crate) fn find_furthest(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
@@ -56,26 +65,28 @@ pub(crate) fn find_furthest(
         return FurthestOrders::empty(blamed);
     }
 
-    // A search keeps the orders only at the call that it watches, so a wrong guess costs a second
-    // search.
+    // Copying orders is slow, so a search saves them only at one call, which it *watches*. If it
+    // gets stuck at another call than the blamed one, it must run again and watch that call.
     let search_watching = |call| {
         let mut search = depth_first(object, timeline, call);
         // `to_show` limits this search for all orders. `to_show_one` limits the fallback below.
-        let mut left = moves.to_show;
-        let progress = budget.with_limiter(object, |limiter| search.run(&mut left, limiter));
-        (search, progress)
+        let mut moves_left = moves.to_show;
+        let status = budget.with_limiter(object, |limiter| search.run(&mut moves_left, limiter));
+        (search, status)
     };
-    let (mut search, mut progress) = search_watching(blamed);
-    if progress == SearchStatus::Refuted && search.furthest() != blamed {
-        (search, progress) = search_watching(search.furthest());
+    let (mut search, mut status) = search_watching(blamed);
+    if status == SearchStatus::Refuted && search.furthest() != blamed {
+        (search, status) = search_watching(search.furthest());
     }
-    if progress == SearchStatus::Refuted {
+    if status == SearchStatus::Refuted {
         return distinct_orders(object, timeline, &mut *search);
     }
 
-    // The search did not finish. Look for an order in which the blamed call is still open.
-    let mut order =
-        blamed.and_then(|call| order_without(object, timeline, call, moves.to_show_one, budget));
+    // The search did not finish, so settle for one order that leads up to the blamed call. Failing
+    // that, take one from the unfinished search, if it has got that far.
+    let mut order = blamed.and_then(|call| {
+        order_before_completion(object, timeline, call, moves.to_show_one, budget)
+    });
     if order.is_none() && search.furthest() == blamed {
         order = search.orders().into_iter().next();
     }
@@ -109,10 +120,10 @@ pub(crate) fn orders_up_to(
         }
 
         let mut search = depth_first(object, &timeline, blamed);
-        for _ in 0..moves / MOVES_IN_TURN {
-            // Test before running, so that the search gets one more turn after it has arrived.
+        for _ in 0..moves / MOVES_IN_SLICE {
+            // Test before running, so that the search gets one more slice after it has arrived.
             let has_arrived = search.furthest() == blamed;
-            search.run(&mut MOVES_IN_TURN.clone(), limiter);
+            search.run(&mut MOVES_IN_SLICE.clone(), limiter);
             if has_arrived {
                 return Some(distinct_orders(object, &timeline, &mut *search));
             }
@@ -154,8 +165,9 @@ fn end_state(object: &Object, timeline: &Timeline, order: &[u32]) -> StateId {
     state.unwrap_or(object.initial)
 }
 
-/// Finds an order of the calls up to the completion of `call`, which is treated as open.
-fn order_without(
+/// Finds an order for the history as it was just before `call` completed. At that time, `call` and
+/// all other open calls had no response yet, so they count as calls with unknown outcome.
+fn order_before_completion(
     object: &Arc<Object>,
     timeline: &Timeline,
     call: u32,
@@ -171,7 +183,7 @@ fn order_without(
         if call.completed < until {
             return *call;
         }
-        // The call is still open at `until`, so use the same call without its response.
+        // A class is a call's arguments and response. `unknown` is the class without the response.
         Call {
             class: object.classes[call.class as usize].unknown,
             completed: NEVER,
@@ -180,22 +192,26 @@ fn order_without(
     };
 
     let begun = timeline.calls.iter().take_while(|it| it.invoked <= until);
-    let mut judge = KeyChecker::new(object, begun.map(in_prefix).collect(), None);
-    match judge.decide_within(moves, budget) {
-        SearchStatus::Explained => judge.order(),
+    let mut checker = KeyChecker::new(object, begun.map(in_prefix).collect(), None);
+    match checker.decide_within(moves, budget) {
+        SearchStatus::Explained => checker.order(),
         SearchStatus::Paused | SearchStatus::Refuted => None,
     }
 }
 
 /// Replaces `UNNAMED` in `states` with the exact states that the orders leave.
-fn resolve_unnamed(object: &Object, states: &mut Vec<StateId>, all: impl Iterator<Item = StateId>) {
+fn resolve_unnamed(
+    object: &Object,
+    states: &mut Vec<StateId>,
+    end_states: impl Iterator<Item = StateId>,
+) {
     states.retain(|&state| state != UNNAMED);
     let shown = |state: StateId| object.steps.show(state);
-    for left in all {
+    for end_state in end_states {
         // Compare values, because appends can give two numbers to the same value.
-        let is_listed = states.iter().any(|&known| shown(known) == shown(left));
+        let is_listed = states.iter().any(|&known| shown(known) == shown(end_state));
         if !is_listed && states.len() < ORDERS_SHOWN {
-            states.push(left);
+            states.push(end_state);
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::linearizability::budget::Budget;
 use crate::linearizability::counterexample::witness::Witness;
 use crate::linearizability::differential::generate::Random;
 use crate::linearizability::scheduler::{self, KeyJob};
-use crate::linearizability::{Limits, Options, Prepared, check, explain, refuted_by};
+use crate::linearizability::{Limits, Options, Prepared, check, explain, verdict_of_witness};
 use crate::{Spec, Verdict};
 
 const BUSY_CLIENTS: u64 = 70;
@@ -156,7 +156,7 @@ fn a_refuted_key_stays_invalid_if_a_limit_cuts_its_counterexample_short() {
             assert!(budget.exhausted().is_some(), "{limits:?}");
             assert!(witness.prefix.last >= read, "{limits:?}");
             assert!(
-                matches!(refuted_by(witness), Verdict::Invalid(_)),
+                matches!(verdict_of_witness(witness), Verdict::Invalid(_)),
                 "{limits:?}"
             );
         }

@@ -1,5 +1,19 @@
 //! Test helpers that run every engine on a history, and check that the engines agree. An *engine*
 //! is one of the algorithms that decide whether the calls on an object have a linearizable order.
+//!
+//! `assert_judged_right` compares the engines with brute force, so it is for short histories.
+//! `agreed` compares them only with each other, and takes longer ones. On a disagreement, both
+//! shrink the history and panic. The message names the engine:
+//!
+//! | name | algorithm | decides |
+//! |---|---|---|
+//! | all | the checker as users get it, which chooses among the engines | every history |
+//! | depth first | the general search | every history |
+//! | small | the search that the model checker runs in each state | a handful of calls |
+//! | zones | sorting | registers in which every value is written once |
+//! | relaxed | a search that may repeat calls of unknown outcome | only that there is no order |
+//!
+//! The work of a search is limited in *moves*: decisions such as to put a call next.
 
 use std::cell::OnceCell;
 use std::fmt::Write;
@@ -18,7 +32,7 @@ use crate::small::is_linearizable_small;
 use crate::specification::{Specification, TimedCallOf};
 
 /// A number of moves that is enough for any history that brute force can decide.
-const ENOUGH: u64 = 1_000_000;
+const ENOUGH_MOVES: u64 = 1_000_000;
 
 /// One engine's verdict on a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +48,8 @@ enum EngineVerdict {
 }
 
 impl EngineVerdict {
-    fn verdict(self) -> Option<bool> {
+    /// Returns whether the history is linearizable, if this verdict says so either way.
+    fn is_linearizable(self) -> Option<bool> {
         match self {
             EngineVerdict::Valid => Some(true),
             EngineVerdict::Invalid => Some(false),
@@ -64,7 +79,8 @@ impl EngineCase {
         }
     }
 
-    fn found(&self, order: &[u32]) -> EngineVerdict {
+    /// Replays an order that an engine has found.
+    fn verify_order(&self, order: &[u32]) -> EngineVerdict {
         match self.object.is_valid_order(&self.calls, order) {
             true => EngineVerdict::Valid,
             false => EngineVerdict::Wrong,
@@ -74,7 +90,7 @@ impl EngineCase {
     fn zones(&self) -> EngineVerdict {
         match zones::decide(&self.object, &self.calls, &mut Limiter::none()) {
             Some(ZoneResult::Refuted(_)) => EngineVerdict::Invalid,
-            Some(ZoneResult::Order(order)) => self.found(&order),
+            Some(ZoneResult::Order(order)) => self.verify_order(&order),
             None => EngineVerdict::Nothing,
         }
     }
@@ -83,14 +99,14 @@ impl EngineCase {
         let mut search = depth_first(&self.object, &self.timeline, None);
         match search.run(&mut self.moves.clone(), &mut Limiter::none()) {
             // A search that has succeeded returns a single order, the complete one.
-            SearchStatus::Explained => self.found(&search.orders()[0]),
+            SearchStatus::Explained => self.verify_order(&search.orders()[0]),
             SearchStatus::Refuted => EngineVerdict::Invalid,
             SearchStatus::Paused => EngineVerdict::Nothing,
         }
     }
 
     /// Returns the verdicts of the engines that can decide only some histories.
-    fn one_sided(&self) -> [(&'static str, EngineVerdict); 2] {
+    fn partial_verdicts(&self) -> [(&'static str, EngineVerdict); 2] {
         [("zones", self.zones()), ("relaxed", self.relaxed())]
     }
 
@@ -102,12 +118,13 @@ impl EngineCase {
         }
     }
 
-    /// Returns the verdict that a user would get, from all engines or from only one.
-    fn judge(&self, engine: Option<Engine>) -> EngineVerdict {
-        let mut judge = KeyChecker::new(&self.object, self.calls.clone(), engine);
+    /// Returns the verdict that a user would get. With `Some`, the checker uses only that engine.
+    fn key_checker(&self, engine: Option<Engine>) -> EngineVerdict {
+        let mut checker = KeyChecker::new(&self.object, self.calls.clone(), engine);
         // The closure allows any amount of memory.
-        match judge.decide(self.moves, &mut |_| true) {
-            SearchStatus::Explained if judge.order().is_some() => EngineVerdict::Valid,
+        match checker.decide(self.moves, &mut |_| true) {
+            // `order` replays the order, and returns `None` if that fails.
+            SearchStatus::Explained if checker.order().is_some() => EngineVerdict::Valid,
             SearchStatus::Explained => EngineVerdict::Wrong,
             SearchStatus::Refuted => EngineVerdict::Invalid,
             SearchStatus::Paused => EngineVerdict::Nothing,
@@ -117,7 +134,7 @@ impl EngineCase {
 
 /// Returns the verdicts of the complete engines, which must decide every history if they have
 /// enough moves.
-fn deciding<S: Specification>(
+fn complete_verdicts<S: Specification>(
     case: &EngineCase,
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -129,87 +146,93 @@ fn deciding<S: Specification>(
     [
         ("depth first", case.depth_first()),
         ("small", small()),
-        ("all", case.judge(None)),
+        ("all", case.key_checker(None)),
     ]
 }
 
 /// Describes the first verdict that contradicts `expected`, or whose order is not valid.
-fn contradiction(found: &[(&'static str, EngineVerdict)], expected: bool) -> Option<String> {
-    let wrong = |&&(_, finding): &&(&str, EngineVerdict)| {
-        let verdict = finding.verdict();
-        finding == EngineVerdict::Wrong || verdict.is_some_and(|verdict| verdict != expected)
+fn contradiction(verdicts: &[(&'static str, EngineVerdict)], expected: bool) -> Option<String> {
+    let is_wrong = |&&(_, verdict): &&(&str, EngineVerdict)| {
+        let is_opposite = verdict.is_linearizable().is_some_and(|it| it != expected);
+        verdict == EngineVerdict::Wrong || is_opposite
     };
-    let (engine, finding) = found.iter().find(wrong)?;
+    let (engine, verdict) = verdicts.iter().find(is_wrong)?;
     Some(format!(
-        "{engine} says {finding:?} of what is {}",
+        "{engine} says {verdict:?} of what is {}",
         if expected { "valid" } else { "invalid" }
     ))
 }
 
-/// Asserts that every engine agrees with brute force on a history that all of them can decide.
-/// Returns the verdict.
+/// Asserts that no engine contradicts brute force, and that the complete engines decide. Returns
+/// whether the calls are linearizable.
 pub(super) fn assert_judged_right<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
 ) -> bool {
     // Keep the first verdict. It is for the whole history; later ones come from shrinking.
     let valid = OnceCell::new();
-    assert_right(calls, |calls| {
+    assert_no_problem(calls, |calls| {
         let expected = brute_force(specification, calls);
         valid.get_or_init(|| expected);
-        let case = EngineCase::new(specification, calls, ENOUGH);
-        let deciding = deciding(&case, specification, calls);
-        contradiction(&deciding, expected)
-            .or_else(|| contradiction(&case.one_sided(), expected))
+        let case = EngineCase::new(specification, calls, ENOUGH_MOVES);
+        let complete = complete_verdicts(&case, specification, calls);
+        contradiction(&complete, expected)
+            .or_else(|| contradiction(&case.partial_verdicts(), expected))
             .or_else(|| {
-                let open = deciding
+                let (engine, _) = complete
                     .iter()
                     .find(|(_, it)| *it == EngineVerdict::Nothing)?;
-                Some(format!("{} does not decide", open.0))
+                Some(format!("{engine} does not decide"))
             })
     });
     valid.into_inner().expect("the calls were judged")
 }
 
-/// Asserts that the engines that decide within `moves` agree, also when each is selected by itself.
-/// Returns their verdict, if any.
+/// Asserts that the engines that decide within `moves` agree. Each `Engine` also runs as the only
+/// one of the checker. Returns whether the calls are linearizable, or `None` if no engine decides.
 pub(super) fn agreed<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
     moves: u64,
 ) -> Option<bool> {
-    let said = |calls: &[TimedCallOf<S>]| {
+    let run_engines = |calls: &[TimedCallOf<S>]| {
         let case = EngineCase::new(specification, calls, moves);
-        let mut found = vec![
-            ("all", case.judge(None)),
+        let mut verdicts = vec![
+            ("all", case.key_checker(None)),
             ("depth first", case.depth_first()),
         ];
-        found.extend(case.one_sided());
-        let forced = Engine::ALL.map(|engine| (engine.name(), case.judge(Some(engine))));
-        found.extend(forced);
-        found
+        verdicts.extend(case.partial_verdicts());
+        let forced = Engine::ALL.map(|engine| (engine.name(), case.key_checker(Some(engine))));
+        verdicts.extend(forced);
+        verdicts
     };
-    let verdict = |found: &[(&str, EngineVerdict)]| found.iter().find_map(|(_, it)| it.verdict());
-    assert_right(calls, |calls| {
-        let found = said(calls);
-        // Without any verdict, only a wrong order can be reported, so the default does not matter.
-        contradiction(&found, verdict(&found).unwrap_or(true))
+    let first_decision = |verdicts: &[(&str, EngineVerdict)]| {
+        verdicts.iter().find_map(|(_, it)| it.is_linearizable())
+    };
+    assert_no_problem(calls, |calls| {
+        let verdicts = run_engines(calls);
+        // If no engine decides, only a wrong order can be reported, so the default does not matter.
+        contradiction(&verdicts, first_decision(&verdicts).unwrap_or(true))
     });
-    verdict(&said(calls))
+    first_decision(&run_engines(calls))
 }
 
-/// Asserts that `wrong` finds no problem. If it finds one, shrinks the calls to those that the
-/// problem needs, and panics.
-fn assert_right<C: Clone + std::fmt::Debug>(calls: &[C], wrong: impl Fn(&[C]) -> Option<String>) {
-    let Some(mut what) = wrong(calls) else {
+/// Asserts that `find_problem` finds none. Otherwise removes calls, one at a time, for as long as a
+/// problem remains, and panics with the rest.
+fn assert_no_problem<C: Clone + std::fmt::Debug>(
+    calls: &[C],
+    find_problem: impl Fn(&[C]) -> Option<String>,
+) {
+    let Some(mut problem) = find_problem(calls) else {
         return;
     };
     let mut calls = calls.to_vec();
     let mut place = 0;
     while place < calls.len() {
         let call = calls.remove(place);
-        match wrong(&calls) {
-            Some(still) => (what, place) = (still, 0),
+        match find_problem(&calls) {
+            // Start again, because calls that were needed before may be removable without this one.
+            Some(remaining) => (problem, place) = (remaining, 0),
             None => {
                 calls.insert(place, call);
                 place += 1;
@@ -220,5 +243,5 @@ fn assert_right<C: Clone + std::fmt::Debug>(calls: &[C], wrong: impl Fn(&[C]) ->
     for call in calls {
         writeln!(list, "{call:?}").expect("a string takes all");
     }
-    panic!("{what}:\n{list}");
+    panic!("{problem}:\n{list}");
 }

@@ -1,12 +1,18 @@
 //! Checks the engines on every small history of one register. An *engine* is one of the algorithms
 //! that decide whether the calls on an object have a linearizable order.
 //!
-//! A history consists of a *skeleton*, and the argument and response of each call. The skeleton
-//! says in which order calls begin and end, and which never end. Calls are numbered as they begin.
-//! The process of a call does not matter, so the number of processes only bounds how many calls
-//! that will complete are open at a time. (A process whose call has an unknown outcome continues as
-//! another process.) All values except the initial one are interchangeable, so histories that
-//! differ only in the names of values are checked once.
+//! A history is generated in two steps:
+//!
+//! 1. Its *skeleton* says in which order calls begin and end, and which never end. For example,
+//!    `[(0, Some(2)), (1, None)]` is a call that completes, and one of unknown outcome that begins
+//!    during it.
+//! 2. Each call of the skeleton gets an operation and a response from an `Alphabet`.
+//!
+//! Two symmetries keep the number of histories down. First, the process of a call does not matter.
+//! So the number of processes only bounds how many calls that will complete are open at a time. (A
+//! process whose call has an unknown outcome continues as another process.) Second, all values
+//! except the initial one are interchangeable. So histories that differ only in the names of values
+//! are checked once.
 
 use super::super::evidence_tests::assert_sound;
 use super::engines::assert_judged_right;
@@ -29,10 +35,12 @@ type CallAndAnswer = (RegisterCall<u16>, Option<RegisterReturn<u16>>);
 
 /// Returns all skeletons of `operations` calls by `processes` processes.
 fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
-    fn go_on(
+    /// Adds to `all` the skeletons that begin with `calls`, and have `left` more calls. `time` is
+    /// that of the next event. `open` has the indices of the calls that have yet to complete.
+    fn extend(
         left: usize,
         processes: usize,
-        place: u32,
+        time: u32,
         calls: &mut Vec<CallSpan>,
         open: &mut Vec<usize>,
         all: &mut Vec<Vec<CallSpan>>,
@@ -43,11 +51,11 @@ fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
         }
         // The next event begins a call that never completes, or one that will complete.
         if left > 0 {
-            calls.push((place, None));
-            go_on(left - 1, processes, place + 1, calls, open, all);
+            calls.push((time, None));
+            extend(left - 1, processes, time + 1, calls, open, all);
             if open.len() < processes {
                 open.push(calls.len() - 1);
-                go_on(left - 1, processes, place + 1, calls, open, all);
+                extend(left - 1, processes, time + 1, calls, open, all);
                 open.pop();
             }
             calls.pop();
@@ -55,14 +63,14 @@ fn skeletons(operations: usize, processes: usize) -> Vec<Vec<CallSpan>> {
         // Or the next event completes an open call.
         for index in 0..open.len() {
             let call = open.remove(index);
-            calls[call].1 = Some(place);
-            go_on(left, processes, place + 1, calls, open, all);
+            calls[call].1 = Some(time);
+            extend(left, processes, time + 1, calls, open, all);
             calls[call].1 = None;
             open.insert(index, call);
         }
     }
     let mut all = Vec::new();
-    go_on(
+    extend(
         operations,
         processes,
         0,
@@ -90,7 +98,8 @@ impl Alphabet {
         let cas = || values().flat_map(move |from| values().map(move |to| Cas { from, to }));
         let calls = || [Read].into_iter().chain(values().map(Write)).chain(cas());
         let reads = values().map(|seen| (Read, Some(Value(seen))));
-        let done = calls().skip(1).map(|call| (call, Some(Done)));
+        let updates = calls().skip(1);
+        let done = updates.map(|call| (call, Some(Done)));
         let mismatches = cas().map(|call| (call, Some(Mismatch)));
         Alphabet {
             known: reads.chain(done).chain(mismatches).collect(),
@@ -98,6 +107,7 @@ impl Alphabet {
         }
     }
 
+    /// Returns the choices for one call of a skeleton.
     fn of(&self, interval: &CallSpan) -> &[CallAndAnswer] {
         match interval.1 {
             Some(_) => &self.known,
@@ -106,10 +116,13 @@ impl Alphabet {
     }
 }
 
-/// Returns whether values are numbered in the order in which they first appear: 1 before 2.
+/// Returns whether values are numbered in the order in which they first appear: 1 before 2. Of all
+/// histories that differ only in the names of values, exactly one passes this test.
 fn is_named_in_order(calls: &[TestCall]) -> bool {
     let mut last = 0;
     calls.iter().all(|call| {
+        // The values that the call mentions. The initial value 0 is always in order, so it serves
+        // as padding.
         let [one, other] = match (&call.call, call.returned()) {
             (RegisterCall::Read, Some(RegisterReturn::Value(seen))) => [*seen, 0],
             (RegisterCall::Read, _) => [0, 0],
@@ -134,7 +147,7 @@ fn judge_all(
     let skeletons = skeletons(operations, processes);
     in_parallel(skeletons.len(), |skeleton| {
         let mut tally = VerdictTally::default();
-        let mut filling = SkeletonFiller {
+        let mut filler = SkeletonFiller {
             skeleton: &skeletons[skeleton],
             alphabet,
             part,
@@ -142,7 +155,7 @@ fn judge_all(
             until_next: skeleton % part,
             tally: &mut tally,
         };
-        filling.fill(&mut Vec::new());
+        filler.fill(&mut Vec::new());
         tally
     })
 }
@@ -161,6 +174,7 @@ impl SkeletonFiller<'_> {
     /// Checks the histories that begin with `calls`.
     fn fill(&mut self, calls: &mut Vec<TestCall>) {
         let Some(interval) = self.skeleton.get(calls.len()) else {
+            // The history is complete.
             match self.until_next.checked_sub(1) {
                 Some(left) => self.until_next = left,
                 None => {

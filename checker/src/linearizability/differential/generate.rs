@@ -1,4 +1,14 @@
-//! Generates random histories: correct ones, ones with guessed responses, and corrupted ones.
+//! Generates random histories, for the tests that compare the checkers of linearizability with each
+//! other and with brute force.
+//!
+//! | function | history | linearizable |
+//! |---|---|---|
+//! | `guessed` | of a register, with random responses | by chance |
+//! | `guessed_distinct` | the same, but no value is written twice | by chance |
+//! | `happened` | of any object, with the responses of a simulation | always |
+//! | `right` | `happened`, for a register | always |
+//! | `spoil` | any history, after one random change | perhaps |
+//! | `corrupt` | of a register, after one read has got a random response | perhaps |
 
 use crate::specification::{
     RegisterCall, RegisterReturn, Specification, TimedCall, TimedCallOf, register,
@@ -40,17 +50,18 @@ pub(crate) fn guessed(
     values: u64,
 ) -> Vec<TestCall> {
     let mut calls: Vec<TestCall> = Vec::new();
+    // For each process, the index of its open call.
     let mut open: Vec<Option<usize>> = vec![None; processes as usize];
-    let mut place = 0;
+    let mut now = 0;
     while calls.len() < count || open.iter().any(Option::is_some) {
-        place += 1;
+        now += 1;
         let process = random.below(processes) as usize;
         match open[process].take() {
             None if calls.len() < count => {
                 open[process] = Some(calls.len());
                 calls.push(TestCall {
                     call: any_call(random, values),
-                    invoked: place,
+                    invoked: now,
                     completed: None,
                 });
             }
@@ -58,7 +69,7 @@ pub(crate) fn guessed(
             // Five calls in six complete. The others keep an unknown outcome.
             Some(call) if random.below(6) > 0 => {
                 let returned = any_return(random, &calls[call].call, values);
-                calls[call].completed = Some((place, returned));
+                calls[call].completed = Some((now, returned));
             }
             Some(_) => {}
         }
@@ -101,6 +112,7 @@ pub(crate) fn guessed_distinct(
     processes: u64,
     cas: WithCas,
 ) -> Vec<TestCall> {
+    // Keep only the times of these calls, and replace their arguments and responses.
     let mut calls = guessed(random, count, processes, 2);
     let mut written = 0;
     for call in &mut calls {
@@ -111,6 +123,7 @@ pub(crate) fn guessed_distinct(
                 RegisterCall::Write(written)
             }
             _ => {
+                // Expect the latest value, or one time in three the value before it.
                 let latest = written;
                 written += 1;
                 RegisterCall::Cas {
@@ -148,7 +161,8 @@ pub(crate) struct HistoryShape {
 }
 
 /// Generates a linearizable history by simulating the object. Each call takes effect between its
-/// invocation and its completion. A call of unknown outcome may take effect later, or never.
+/// invocation and its completion. A call of unknown outcome may take effect later, or never. `ask`
+/// generates a call, and `answer` returns its correct response in a state.
 pub(crate) fn happened<S: Specification>(
     random: &mut Random,
     shape: HistoryShape,
@@ -158,7 +172,9 @@ pub(crate) fn happened<S: Specification>(
 ) -> Vec<TimedCallOf<S>> {
     enum Client<R> {
         Idle,
+        /// The call with this index is invoked, and has not taken effect.
         Asked(usize),
+        /// The call has taken effect, and this response is on its way.
         Answered(usize, R),
     }
     let mut calls: Vec<TimedCallOf<S>> = Vec::new();
@@ -167,11 +183,11 @@ pub(crate) fn happened<S: Specification>(
     // `late` has the calls whose client gave up before they took effect.
     let mut late: Vec<usize> = Vec::new();
     let mut state = specification.initial();
-    let mut place = 0;
+    let mut now = 0;
     let is_idle = |client: &Client<S::Return>| matches!(client, Client::Idle);
     while calls.len() < shape.operations || !clients.iter().all(is_idle) {
-        // Sometimes two events share a position, so their calls overlap.
-        place += u32::from(!random.one_in(4));
+        // Sometimes two events share a time, so their calls overlap.
+        now += u32::from(!random.one_in(4));
         if !late.is_empty() && random.one_in(8) {
             let call = late.swap_remove(random.below(late.len() as u64) as usize);
             state = specification
@@ -179,20 +195,20 @@ pub(crate) fn happened<S: Specification>(
                 .unwrap_or(state);
         }
         let client = &mut clients[random.below(shape.processes) as usize];
-        // A call has two chances to crash, before and after it takes effect, so each has half the
-        // probability.
-        let crashes = shape.unknown_one_in > 0 && random.one_in(2 * shape.unknown_one_in);
+        // A client has two chances to give up, before and after its call takes effect, so each has
+        // half the probability.
+        let gives_up = shape.unknown_one_in > 0 && random.one_in(2 * shape.unknown_one_in);
         *client = match std::mem::replace(client, Client::Idle) {
             Client::Idle if calls.len() < shape.operations => {
                 calls.push(TimedCall {
                     call: ask(random),
-                    invoked: place,
+                    invoked: now,
                     completed: None,
                 });
                 Client::Asked(calls.len() - 1)
             }
             Client::Idle => Client::Idle,
-            Client::Asked(call) if crashes => {
+            Client::Asked(call) if gives_up => {
                 late.push(call);
                 Client::Idle
             }
@@ -202,9 +218,9 @@ pub(crate) fn happened<S: Specification>(
                 state = next.expect("the answer is right");
                 Client::Answered(call, returned)
             }
-            Client::Answered(..) if crashes => Client::Idle,
+            Client::Answered(..) if gives_up => Client::Idle,
             Client::Answered(call, returned) => {
-                calls[call].completed = Some((place, returned));
+                calls[call].completed = Some((now, returned));
                 Client::Idle
             }
         };
@@ -251,19 +267,19 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
         return;
     }
     let reads: Vec<usize> = (0..calls.len())
-        .filter(|&place| is_read(&calls[place].call) && calls[place].completed.is_some())
+        .filter(|&index| is_read(&calls[index].call) && calls[index].completed.is_some())
         .collect();
     let any = |random: &mut Random, len: usize| random.below(len as u64) as usize;
-    let place = any(random, calls.len());
+    let index = any(random, calls.len());
     match random.below(6) {
         // Two reads swap their responses, or one copies the other's.
         kind @ 0..3 if reads.len() > 1 => {
             let one = reads[any(random, reads.len())];
             let other = reads[any(random, reads.len())];
-            let returned = |place: usize| calls[place].returned().cloned();
+            let returned = |index: usize| calls[index].returned().cloned();
             let (first, second) = (returned(one), returned(other));
-            let mut set = |place: usize, new: Option<R>| {
-                let completed = calls[place].completed.as_mut();
+            let mut set = |index: usize, new: Option<R>| {
+                let completed = calls[index].completed.as_mut();
                 if let (Some((_, returned)), Some(new)) = (completed, new) {
                     *returned = new;
                 }
@@ -273,12 +289,13 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
                 set(other, first);
             }
         }
+        // A call vanishes. This also replaces the swap if there are too few reads.
         0..4 => {
-            calls.remove(place);
+            calls.remove(index);
         }
         // An invocation moves earlier or later. In the next arm, a completion does.
         4 => {
-            let call = &mut calls[place];
+            let call = &mut calls[index];
             let until = call.completed.as_ref().map_or(u32::MAX, |(at, _)| *at);
             let moved = call
                 .invoked
@@ -286,7 +303,7 @@ pub(crate) fn spoil<C: Clone, R: Clone + PartialEq>(
             call.invoked = moved.min(until);
         }
         _ => {
-            let call = &mut calls[place];
+            let call = &mut calls[index];
             if let Some((at, _)) = &mut call.completed {
                 let moved = at.saturating_add_signed(random.below(13) as i32 - 6);
                 *at = moved.max(call.invoked);

@@ -1,9 +1,9 @@
 //! Metamorphic tests: change a history, and check the effect on its verdict. They need no reference
 //! verdict, so the histories may be of any size.
 //!
-//! `right` generates a linearizable history of a register; with 0 as the number of values, it
-//! writes each value only once. `corrupt` gives one read a random response. `spoil` changes a
-//! response, moves an event or removes a call.
+//! `right` generates a linearizable history of a register, and `right_growing` one of a list. Two
+//! functions then damage it, which may or may not make it invalid. `corrupt` gives one read a
+//! random response. `spoil` changes a response, moves an event or removes a call.
 //!
 //! Each test takes `part`, and checks one in `part` of its histories.
 
@@ -21,7 +21,11 @@ const HISTORIES: usize = 400;
 /// The number of steps that each engine, an algorithm of the checker, may search for.
 const MOVES: u64 = 20_000;
 
+/// The number of different values that a register's history uses, if it repeats values.
 const VALUES: u64 = 4;
+
+/// In place of a number of values, makes `right` write each value only once.
+const UNIQUE_VALUES: u64 = 0;
 
 const REGISTER: TestRegister = TestRegister { initial: 0 };
 
@@ -29,6 +33,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
     HistoryShape {
         operations: 4 + random.below(30) as usize,
         processes: 2 + random.below(5),
+        // The odds that a call has an unknown outcome: never, 1 in 5, or 1 in 12.
         unknown_one_in: [0, 5, 12][random.below(3) as usize],
     }
 }
@@ -36,7 +41,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
 /// Generates a register's history that is invalid about half of the time.
 fn register(random: &mut Random) -> Vec<TestCall> {
     let shape = any_shape(random);
-    let values = [0, VALUES][random.below(2) as usize];
+    let values = [UNIQUE_VALUES, VALUES][random.below(2) as usize];
     let mut calls = right(random, shape, values);
     for _ in 0..random.below(4) {
         match random.one_in(2) {
@@ -58,7 +63,7 @@ fn list(random: &mut Random) -> Vec<TimedCallOf<GrowingList>> {
 
 /// The verdicts that a change must preserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum VerdictChange {
+enum KeptVerdicts {
     Both,
     Valid,
     Invalid,
@@ -67,7 +72,7 @@ enum VerdictChange {
 /// Asserts, on many histories, that `change` preserves the verdicts in `keeps`.
 fn assert_keeps<S: Specification>(
     part: usize,
-    keeps: VerdictChange,
+    keeps: KeptVerdicts,
     specification: &S,
     history: fn(&mut Random) -> Vec<TimedCallOf<S>>,
     change: impl Fn(&mut Random, &[TimedCallOf<S>]) -> Vec<TimedCallOf<S>> + Sync,
@@ -77,23 +82,24 @@ fn assert_keeps<S: Specification>(
         let mut random = Random::new(seed as u64);
         let calls = history(&mut random);
         // `agreed` returns the common verdict of all engines that decide, or `None` if none does.
-        let Some(before) = agreed(specification, &calls, MOVES) else {
+        let Some(was_valid) = agreed(specification, &calls, MOVES) else {
             return tally;
         };
-        tally.count(before);
+        tally.count(was_valid);
         let changed = change(&mut random, &calls);
-        let after = agreed(specification, &changed, MOVES);
+        let is_valid = agreed(specification, &changed, MOVES);
         let may_change = match keeps {
-            VerdictChange::Both => false,
-            VerdictChange::Valid => !before,
-            VerdictChange::Invalid => before,
+            KeptVerdicts::Both => false,
+            KeptVerdicts::Valid => !was_valid,
+            KeptVerdicts::Invalid => was_valid,
         };
         assert!(
-            may_change || after.is_none_or(|after| after == before),
-            "{before}, then {after:?}: {calls:#?} changed to {changed:#?}"
+            may_change || is_valid.is_none_or(|it| it == was_valid),
+            "{was_valid}, then {is_valid:?}: {calls:#?} changed to {changed:#?}"
         );
         tally
     });
+    // The test means little unless most histories were decided, and neither verdict was rare.
     assert!(tally.histories >= HISTORIES / part * 9 / 10, "{tally:?}");
     tally.assert_mixed("before they are changed");
 }
@@ -131,11 +137,11 @@ fn shuffled<T: Clone>(random: &mut Random, list: &[T]) -> Vec<T> {
 }
 
 fn the_order_in_which_calls_are_given_does_not_matter(part: usize) {
-    assert_keeps!(part, VerdictChange::Both, shuffled);
+    assert_keeps!(part, KeptVerdicts::Both, shuffled);
 }
 
 fn how_long_things_take_does_not_matter(part: usize) {
-    assert_keeps!(part, VerdictChange::Both, |_, calls| {
+    assert_keeps!(part, KeptVerdicts::Both, |_, calls| {
         with_ends(calls, |invoked, completed| {
             (5 * invoked + 3, completed.map(|at| 5 * at + 3))
         })
@@ -163,17 +169,13 @@ fn names_of_values_do_not_matter(part: usize) {
         calls.iter().map(rename).collect()
     }
     // The initial value keeps its name, and all others are renamed.
-    assert_keeps(
-        part,
-        VerdictChange::Both,
-        &REGISTER,
-        register,
-        |_, calls| renamed(calls, |value| if value == 0 { 0 } else { 1_000 - value }),
-    );
+    assert_keeps(part, KeptVerdicts::Both, &REGISTER, register, |_, calls| {
+        renamed(calls, |value| if value == 0 { 0 } else { 1_000 - value })
+    });
 }
 
 fn a_valid_history_stays_valid_if_calls_take_longer(part: usize) {
-    assert_keeps!(part, VerdictChange::Valid, |random, calls| {
+    assert_keeps!(part, KeptVerdicts::Valid, |random, calls| {
         with_ends(calls, |invoked, completed| {
             let ends = completed.filter(|_| !random.one_in(8));
             let until = ends.map(|at| at + random.below(6) as u32);
@@ -183,7 +185,7 @@ fn a_valid_history_stays_valid_if_calls_take_longer(part: usize) {
 }
 
 fn an_invalid_history_stays_invalid_if_calls_take_less_long(part: usize) {
-    assert_keeps!(part, VerdictChange::Invalid, |random, calls| {
+    assert_keeps!(part, KeptVerdicts::Invalid, |random, calls| {
         with_ends(calls, |invoked, completed| {
             let until = completed.unwrap_or(u32::MAX);
             let invoked = (invoked + random.below(6) as u32).min(until);
@@ -194,7 +196,7 @@ fn an_invalid_history_stays_invalid_if_calls_take_less_long(part: usize) {
 }
 
 fn each_prefix_of_a_valid_history_is_valid(part: usize) {
-    assert_keeps!(part, VerdictChange::Valid, |random, calls| {
+    assert_keeps!(part, KeptVerdicts::Valid, |random, calls| {
         let last = calls.iter().map(|call| call.invoked).max();
         let end = random.below(u64::from(last.unwrap_or(0)) + 1) as u32;
         let begun = calls.iter().filter(|call| call.invoked <= end);
@@ -205,8 +207,8 @@ fn each_prefix_of_a_valid_history_is_valid(part: usize) {
     });
 }
 
-fn a_call_of_unknown_outcome_more_keeps_a_history_valid(part: usize) {
-    assert_keeps!(part, VerdictChange::Valid, |random, calls| {
+fn adding_a_call_of_unknown_outcome_keeps_a_history_valid(part: usize) {
+    assert_keeps!(part, KeptVerdicts::Valid, |random, calls| {
         let mut calls = calls.to_vec();
         let copied = calls[random.below(calls.len() as u64) as usize].clone();
         calls.push(TimedCall {
@@ -218,8 +220,8 @@ fn a_call_of_unknown_outcome_more_keeps_a_history_valid(part: usize) {
     });
 }
 
-fn a_call_of_unknown_outcome_less_keeps_a_history_invalid(part: usize) {
-    assert_keeps!(part, VerdictChange::Invalid, |_, calls| {
+fn removing_a_call_of_unknown_outcome_keeps_a_history_invalid(part: usize) {
+    assert_keeps!(part, KeptVerdicts::Invalid, |_, calls| {
         let mut calls = calls.to_vec();
         if let Some(place) = calls.iter().position(|call| call.completed.is_none()) {
             calls.remove(place);
@@ -228,10 +230,10 @@ fn a_call_of_unknown_outcome_less_keeps_a_history_invalid(part: usize) {
     });
 }
 
-fn a_read_less_keeps_a_history_valid(part: usize) {
+fn removing_reads_keeps_a_history_valid(part: usize) {
     assert_keeps(
         part,
-        VerdictChange::Valid,
+        KeptVerdicts::Valid,
         &REGISTER,
         register,
         |random, calls| {
@@ -247,7 +249,7 @@ fn a_read_less_keeps_a_history_valid(part: usize) {
 fn what_a_client_does_alone_at_the_end_changes_nothing(part: usize) {
     assert_keeps(
         part,
-        VerdictChange::Both,
+        KeptVerdicts::Both,
         &REGISTER,
         register,
         |random, calls| {
@@ -277,7 +279,9 @@ fn what_a_client_does_alone_at_the_end_changes_nothing(part: usize) {
     );
 }
 
-/// If no call is open at some point, the first half passes only a value to the second.
+/// Joins two histories, so that the second begins after all calls of the first have ended. The
+/// first then passes only a value to the second. So the whole must be valid exactly if there is a
+/// value that the first can end with, and the second can begin with.
 fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
     let tally = in_parallel(HISTORIES / part, |seed| {
         let mut tally = VerdictTally::default();
@@ -303,18 +307,23 @@ fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
             return tally;
         };
         tally.count(whole);
-        let parts = (0..VALUES as u16).map(|value| {
+
+        let verdict_by_value = (0..VALUES as u16).map(|value| {
             let read = TimedCall {
                 call: RegisterCall::Read,
                 invoked: end + 1,
                 completed: Some((end + 2, RegisterReturn::Value(value))),
             };
-            let first = agreed(&REGISTER, &[first.as_slice(), &[read]].concat(), MOVES)?;
-            let second = agreed(&TestRegister { initial: value }, &second, MOVES)?;
-            Some(first && second)
+            let can_end = agreed(&REGISTER, &[first.as_slice(), &[read]].concat(), MOVES)?;
+            let can_begin = agreed(&TestRegister { initial: value }, &second, MOVES)?;
+            Some(can_end && can_begin)
         });
-        if let Some(parts) = parts.collect::<Option<Vec<bool>>>() {
-            assert_eq!(parts.contains(&true), whole, "{first:#?} and {second:#?}");
+        if let Some(verdicts) = verdict_by_value.collect::<Option<Vec<bool>>>() {
+            assert_eq!(
+                verdicts.contains(&true),
+                whole,
+                "{first:#?} and {second:#?}"
+            );
         }
         tally
     });
@@ -330,9 +339,9 @@ swept! {
     a_valid_history_stays_valid_if_calls_take_longer: 1 in 10;
     an_invalid_history_stays_invalid_if_calls_take_less_long: 1 in 10;
     each_prefix_of_a_valid_history_is_valid: 1 in 10;
-    a_call_of_unknown_outcome_more_keeps_a_history_valid: 1 in 10;
-    a_call_of_unknown_outcome_less_keeps_a_history_invalid: 1 in 10;
-    a_read_less_keeps_a_history_valid: 1 in 10;
+    adding_a_call_of_unknown_outcome_keeps_a_history_valid: 1 in 10;
+    removing_a_call_of_unknown_outcome_keeps_a_history_invalid: 1 in 10;
+    removing_reads_keeps_a_history_valid: 1 in 10;
     what_a_client_does_alone_at_the_end_changes_nothing: 1 in 10;
     a_history_is_valid_if_its_halves_are_for_some_value_between: 1 in 10;
 }

@@ -6,16 +6,20 @@
 //! object's state, the open calls that are already in the order, and the *moment* that the order
 //! has reached. Moments count the invocations and completions in the history.
 //!
-//! A step of a model is slow, and nothing is known about its effect. At every dead end, a
-//! depth-first search would try all sequences of the calls with unknown outcome, with all their
-//! guessed responses, before it swaps the last two completed calls. So here each use of such a call
-//! is a *debt*, until the order gets further than all others. A move with more debt waits until
-//! those with less have been tried for a longer part of the history. Every move is tried in the
-//! end, so no order is missed.
+//! A step of a model is slow, and nothing is known about its effect. That makes calls with unknown
+//! outcome expensive. Say that `put(1)` and `put(2)` overlap, ten other calls have timed out, and a
+//! read refutes the order that was tried first. A depth-first search would try all sequences of
+//! those ten, with all their guessed responses, before it swaps the two puts.
 //!
-//! For example, `put(1)` and `put(2)` overlap, ten other calls have timed out, and a read refutes
-//! the order that was tried first. Swapping the two puts has no debt, so it is tried before the
-//! sequences of those ten.
+//! So this search keeps all untried moves in a priority queue:
+//!
+//! - The move from the latest moment comes first.
+//! - Each call with unknown outcome that an order places adds one to its *debt*. A move with debt
+//!   is ranked as if it came from an earlier moment: by 8 moments for a debt of 1, by 24 for 2, by
+//!   56 for 3, and so on. Swapping the two puts has no debt, so it comes before those ten calls.
+//! - An order that gets further than all others loses its debt, since its calls have proved useful.
+//!
+//! Every move is tried in the end, so no order is missed.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -28,20 +32,24 @@ use crate::heap_size;
 use crate::linearizability::calls::object::StateId;
 use crate::linearizability::limiter::Limiter;
 
-/// The number of moments by which the first debt sets a move back. Each further debt doubles the
-/// distance.
+/// The number of moments by which the first debt sets a move back. Each further debt adds twice as
+/// many as the one before.
 const FIRST_SETBACK: i64 = 8;
 
-/// The debt at which a move already waits for the whole of any history.
+/// The debt beyond which the setback stops growing, so that it cannot overflow. At this debt, it
+/// already exceeds the length of any history.
 const DEBT_MAX: u32 = 32;
 
-/// A search that always tries the best-ranked move of any configuration it has reached.
+/// A search that always tries the best-ranked move of any configuration it has reached. `B` is the
+/// type of the bit sets over the open calls.
 pub(super) struct BestFirst<B> {
+    /// The depth-first search. This type uses it to list and apply moves, and to remember visited
+    /// configurations, but chooses the next move itself.
     search: OrderSearch<B>,
     untried: BinaryHeap<Candidate<B>>,
-    /// The number of moves that were ever listed.
-    listed: u64,
-    /// The moves that were made, as a tree.
+    /// The number of moves that were ever queued, which gives each its serial number.
+    queued_count: u64,
+    /// The moves that were made, as a tree in which each points to the move before it.
     made: Vec<MadeMove>,
 }
 
@@ -59,6 +67,7 @@ struct Candidate<B> {
     /// number. The highest is tried first, so without debt, the search is depth first.
     rank: (i64, u64),
     config: SearchState<B>,
+    /// The last of the moves that led to `config`.
     path: PathEnd,
     next: Move,
     /// The debt of the path, including that of `next`.
@@ -71,7 +80,7 @@ impl<B: SlotSet> BestFirst<B> {
         let mut this = BestFirst {
             search,
             untried: BinaryHeap::new(),
-            listed: 0,
+            queued_count: 0,
             made: Vec::new(),
         };
         for state in this.search.rules.starts.clone() {
@@ -84,6 +93,8 @@ impl<B: SlotSet> BestFirst<B> {
         this
     }
 
+    /// Makes the best untried move, unless it is impossible, useless, or leads to a visited
+    /// configuration. With no move left, the history is refuted.
     fn try_next(&mut self) {
         let Some(candidate) = self.untried.pop() else {
             self.search.progress = SearchStatus::Refuted;
@@ -94,6 +105,7 @@ impl<B: SlotSet> BestFirst<B> {
         } = candidate;
 
         let search = &mut self.search;
+        // The cursor knows which calls are open. The previous move may have left it at any moment.
         search.cursor.go_to(&search.timeline, config.at);
         if !search.is_worth_trying(&config, next) {
             return;
@@ -103,9 +115,8 @@ impl<B: SlotSet> BestFirst<B> {
             return;
         }
 
-        // An order that gets further than all others has paid off its debt.
-        let is_record = config.at > search.furthest.moment;
-        let debt = if is_record { 0 } else { candidate.debt };
+        let is_furthest = config.at > search.furthest.moment;
+        let debt = if is_furthest { 0 } else { candidate.debt };
         let before = candidate.path;
         self.made.push(MadeMove { before, next });
         self.enter(config, Some(self.made.len() as u32 - 1), debt);
@@ -124,9 +135,9 @@ impl<B: SlotSet> BestFirst<B> {
             // `Move::Use` places a call with unknown outcome.
             let debt = debt + u32::from(matches!(next, Move::Use(_)));
             let setback = FIRST_SETBACK * ((1 << debt.min(DEBT_MAX)) - 1);
-            self.listed += 1;
+            self.queued_count += 1;
             self.untried.push(Candidate {
-                rank: (i64::from(config.at) - setback, self.listed),
+                rank: (i64::from(config.at) - setback, self.queued_count),
                 config: config.clone(),
                 path,
                 next,
@@ -168,7 +179,8 @@ impl<B: SlotSet> ResumableSearch for BestFirst<B> {
     }
 
     fn bytes(&self) -> usize {
-        // Each configuration has two bit sets, with one bit for each open call.
+        // Each configuration has two bit sets, `placed` and `skippable`. Each is about as large as
+        // the cursor's set of open calls.
         let bytes_of_sets = 2 * self.search.cursor.open.heap_bytes();
         self.search.bytes()
             + self.untried.capacity() * size_of::<Candidate<B>>()

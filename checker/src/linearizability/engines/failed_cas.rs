@@ -74,17 +74,19 @@ const INSERTED_BYTES: usize =
 /// An order of the other calls, with the avoiding calls that have been inserted so far.
 pub(super) struct CasInserter<'a> {
     object: &'a Object,
+    /// All calls, in order of invocation. Elsewhere, a call is an index into this list.
     calls: &'a [Call],
+    /// The calls that `zones` has ordered.
     order: Vec<u32>,
     /// For each index into `order`, the earliest completion from there on. The list is sorted.
-    completed: Vec<u32>,
+    earliest_ends: Vec<u32>,
     /// For each index into `order`, the latest invocation up to there. The list is sorted.
-    invoked: Vec<u32>,
+    latest_starts: Vec<u32>,
     /// The value of the register in each gap, before any spare write.
     states: Vec<StateId>,
     /// For each gap, the next gap with another value.
     changes: Vec<u32>,
-    /// The spare writes that were not inserted, last invocation first.
+    /// The spare writes that were not inserted. The earliest is last, so that `pop` returns it.
     spare: Vec<u32>,
     /// The spare write that was inserted in each gap.
     spare_in_gap: FxHashMap<u32, u32>,
@@ -106,19 +108,19 @@ struct Predecessors {
     /// The calls that may still be open, by completion.
     open: BinaryHeap<Reverse<(u32, usize)>>,
     /// The calls that completed before the next one began.
-    over: Vec<usize>,
-    /// The last position of the calls in `over`. The next call cannot come before it.
+    finished: Vec<usize>,
+    /// The last position of the calls in `finished`. The next call cannot come before it.
     bound: InsertPos,
 }
 
 impl Predecessors {
-    /// Moves the calls that completed before `invoked` from `open` to `over`.
+    /// Moves the calls that completed before `invoked` from `open` to `finished`.
     fn advance_to(&mut self, invoked: u32, inserted_calls: &[InsertedCall]) {
         while let Some(&Reverse((completed, index))) = self.open.peek()
             && completed < invoked
         {
             self.open.pop();
-            self.over.push(index);
+            self.finished.push(index);
             self.bound = self.bound.max(inserted_calls[index].position);
         }
     }
@@ -134,8 +136,8 @@ impl<'a> CasInserter<'a> {
         mut spare: Vec<u32>,
     ) -> Option<Self> {
         let ordered = order.iter().map(|&call| calls[call as usize]);
-        let completed = suffix_minima(ordered.clone().map(|call| call.completed).collect());
-        let invoked = prefix_maxima(ordered.clone().map(|call| call.invoked).collect());
+        let earliest_ends = suffix_minima(ordered.clone().map(|call| call.completed).collect());
+        let latest_starts = prefix_maxima(ordered.clone().map(|call| call.invoked).collect());
 
         let mut states = vec![object.initial];
         for call in ordered {
@@ -155,8 +157,8 @@ impl<'a> CasInserter<'a> {
             object,
             calls,
             order,
-            completed,
-            invoked,
+            earliest_ends,
+            latest_starts,
             states,
             changes,
             spare,
@@ -194,12 +196,15 @@ impl<'a> CasInserter<'a> {
         predecessors: &mut Predecessors,
         limiter: &mut Limiter<'_>,
     ) -> Result<InsertedCall, NoOrder> {
-        // Real time allows the gaps from `first_gap` to `last_gap`.
+        // Real time allows the gaps from `first_gap` to `last_gap`. The call just before these
+        // completed before this one began. The call just after them began after this one ended.
         let Call {
             invoked, completed, ..
         } = self.calls[call as usize];
-        let first_gap = self.completed.partition_point(|&other| other < invoked) as u32;
-        let last_gap = self.invoked.partition_point(|&other| other <= completed) as u32;
+        let first_gap = self.earliest_ends.partition_point(|&other| other < invoked) as u32;
+        let last_gap = self
+            .latest_starts
+            .partition_point(|&other| other <= completed) as u32;
 
         loop {
             if !limiter.allows(|| self.inserted_calls.len() * INSERTED_BYTES) {
@@ -219,8 +224,9 @@ impl<'a> CasInserter<'a> {
                 return Ok(at_position(possible));
             }
 
-            // Step 2. The position just before `possible` is in the last gap that has the avoided
-            // value, if the call waited.
+            // Step 2. If the call waited, the avoided value lasts until just before `possible`. A
+            // spare write fits only into the last gap with that value. In an earlier gap, it would
+            // hide the value from a read that follows.
             let last_avoided_gap = gap_of(possible.saturating_sub(1));
             if waited && last_avoided_gap == last_gap && self.add_spare(last_gap, call) {
                 return Ok(at_position(after_spare(last_gap)));
@@ -228,9 +234,10 @@ impl<'a> CasInserter<'a> {
 
             let is_held_up_by_predecessor = predecessors.bound > before_spare(first_gap);
             if !is_held_up_by_predecessor {
-                // Step 4. The call after `last_gap` began after this one ended. If the value
-                // outlasts that call, it is a read of the value. If it is no plain write, it is a
-                // cas that found the value.
+                // Step 4. The register has the avoided value from `first_gap` to `last_gap`, so it
+                // had it before this call began. The call `order[last_gap]` began after this one
+                // ended. That later call has seen the value if it leaves the value in place, as a
+                // read does. It has also seen the value if it is a cas, and not a plain write.
                 let is_seen_later = last_avoided_gap > last_gap || !self.is_before_write(last_gap);
                 if is_seen_later {
                     return Err(NoOrder::Refuted(Some(call)));
@@ -243,9 +250,10 @@ impl<'a> CasInserter<'a> {
         }
     }
 
-    /// Moves all predecessors that are at the bound to an earlier position.
+    /// Moves all predecessors that are at the bound to an earlier position, and lowers the bound.
+    /// Gives up if one cannot move.
     fn move_predecessors(&mut self, predecessors: &mut Predecessors) -> Result<(), NoOrder> {
-        for &index in &predecessors.over {
+        for &index in &predecessors.finished {
             let is_at_bound = self.inserted_calls[index].position == predecessors.bound;
             if is_at_bound && !self.move_earlier(index) {
                 return Err(NoOrder::Undecided);
@@ -253,7 +261,7 @@ impl<'a> CasInserter<'a> {
         }
 
         let positions = predecessors
-            .over
+            .finished
             .iter()
             .map(|&index| self.inserted_calls[index].position);
         predecessors.bound = positions.max().unwrap_or(0);
@@ -261,7 +269,7 @@ impl<'a> CasInserter<'a> {
     }
 
     fn bytes(&self) -> usize {
-        let ends = self.completed.capacity() + self.invoked.capacity();
+        let ends = self.earliest_ends.capacity() + self.latest_starts.capacity();
         let states = self.states.capacity() + self.changes.capacity();
         (self.order.capacity() + ends + states + self.spare.capacity()) * size_of::<u32>()
     }
@@ -352,16 +360,16 @@ impl<'a> CasInserter<'a> {
 
 /// Replaces each number by the smallest one from there on.
 fn suffix_minima(mut numbers: Vec<u32>) -> Vec<u32> {
-    for place in (1..numbers.len()).rev() {
-        numbers[place - 1] = numbers[place - 1].min(numbers[place]);
+    for index in (1..numbers.len()).rev() {
+        numbers[index - 1] = numbers[index - 1].min(numbers[index]);
     }
     numbers
 }
 
 /// Replaces each number by the largest one up to there.
 fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
-    for place in 1..numbers.len() {
-        numbers[place] = numbers[place].max(numbers[place - 1]);
+    for index in 1..numbers.len() {
+        numbers[index] = numbers[index].max(numbers[index - 1]);
     }
     numbers
 }
@@ -369,9 +377,9 @@ fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
 /// Returns, for each gap, the next gap with another state, or the number of gaps if there is none.
 fn next_changes(states: &[StateId]) -> Vec<u32> {
     let mut changes: Vec<u32> = (1..=states.len() as u32).collect();
-    for place in (1..states.len()).rev() {
-        if states[place - 1] == states[place] {
-            changes[place - 1] = changes[place];
+    for index in (1..states.len()).rev() {
+        if states[index - 1] == states[index] {
+            changes[index - 1] = changes[index];
         }
     }
     changes

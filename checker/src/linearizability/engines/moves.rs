@@ -33,6 +33,16 @@
 //! the read, or to skip it. If the read returned 1, no call would see 2, and `write 2` would be
 //! skipped at once.
 //!
+//! There are three entry points. `list_moves` lists the moves at a completion, and `apply_move`
+//! makes one. `settle` then advances to the next completion that needs a decision. Three tests keep
+//! moves out of the list:
+//!
+//! | test | asks whether |
+//! |---|---|
+//! | `makes_a_difference` | a write changes the state, or makes another write skippable |
+//! | `is_useful` | a call that could wait or be left out may help an open call (rules 3 and 4) |
+//! | `may_come_early` | an open call is useful, or is a required update that is possible now |
+//!
 //! The rules rely on the `Effect` that the specification declares for each call:
 //!
 //! | effect | example | possible in |
@@ -90,7 +100,7 @@ impl<B: SlotSet> OrderSearch<B> {
                 if !self.rules.unlimited {
                     config.used = self.used_sets.add(config.used, kind);
                 }
-                self.replace_state(config, call, trace);
+                self.take_effect(config, call, trace);
                 // The call need not be placed at all, so rule 3 applies.
                 config.must_be_seen = true;
             }
@@ -222,14 +232,15 @@ impl<B: SlotSet> OrderSearch<B> {
         let was_skippable = config.skippable.contains(slot);
         config.placed.insert(slot);
         config.skippable.remove(slot);
-        self.replace_state(config, call, trace);
+        self.take_effect(config, call, trace);
 
         // Rule 3: a write that could have waited or been skipped must be seen.
         let must_be_here = !was_skippable && moment == config.at;
         config.must_be_seen = self.is_write(call) && !must_be_here;
     }
 
-    fn replace_state(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
+    /// Appends a call to the order, and applies it to the state. A write also triggers rule 2.
+    fn take_effect(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         if self.is_write(call) {
             self.make_writes_skippable(config, trace);
         }
@@ -268,7 +279,9 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Returns whether the completion of `call`, which is at the cursor, needs no decision.
+    /// Returns whether the completion of `call`, which is at the cursor, needs no decision. That is
+    /// so if the call is placed already. It is also so for a skippable write that can only be
+    /// skipped, because it would help no later call, or there is no way to place it.
     fn needs_no_decision(&self, config: &SearchState<B>, call: u32) -> bool {
         let CallEnd { moment, slot } = self.end(call);
         if config.placed.contains(slot) {
@@ -293,7 +306,7 @@ impl<B: SlotSet> OrderSearch<B> {
         // write now. Or it may first place another open call, such as a cas, which changes the
         // state and satisfies `must_be_seen`.
         let may_come_now = !config.must_be_seen && self.makes_a_difference(config, to);
-        let has_choice = may_come_now || self.has_waiting_call(config);
+        let has_choice = may_come_now || self.has_unplaced_non_write(config);
         !has_choice
     }
 
@@ -326,7 +339,7 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Returns whether some open call that is not a write is still unplaced.
-    fn has_waiting_call(&self, config: &SearchState<B>) -> bool {
+    fn has_unplaced_non_write(&self, config: &SearchState<B>) -> bool {
         let mut waits = false;
         self.cursor.open.each_without(&config.placed, |slot| {
             waits |= !self.is_write(self.cursor.call_in(slot));
@@ -431,13 +444,13 @@ impl<B: SlotSet> OrderSearch<B> {
             Effect::Change { from, to } => from == state && to != from && self.wanted.contains(to),
             Effect::Total | Effect::Other => {
                 let next = self.step(call, state);
-                next.is_some_and(|next| !self.is_alike(state, next, config.at))
+                next.is_some_and(|next| !self.are_states_alike(state, next, config.at))
             }
         }
     }
 
     /// Returns whether two states are the same for all calls from the moment `at` on.
-    fn is_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
+    fn are_states_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
         let is_unseen = |state| !self.is_seen_from(state, at);
         one == other || (is_unseen(one) && is_unseen(other))
     }
@@ -454,7 +467,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.cursor.open.each_without(&config.placed, |slot| {
             let call = self.cursor.call_in(slot);
             let possible = self.is_tested_lazily(call) || self.may_come_early(config, call);
-            if possible && call != completing && !self.is_equal(call, completing) {
+            if possible && call != completing && !self.are_interchangeable(call, completing) {
                 self.keep_first_to_complete(&mut candidates, call);
             }
         });
@@ -478,7 +491,10 @@ impl<B: SlotSet> OrderSearch<B> {
     /// because the others can wait longer.
     fn keep_first_to_complete(&self, candidates: &mut Vec<u32>, call: u32) {
         let moment = |call: u32| self.end(call).moment;
-        match candidates.iter_mut().find(|it| self.is_equal(**it, call)) {
+        match candidates
+            .iter_mut()
+            .find(|it| self.are_interchangeable(**it, call))
+        {
             Some(other) if moment(call) < moment(*other) => *other = call,
             Some(_) => {}
             None => candidates.push(call),
@@ -487,7 +503,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Returns whether two calls that complete are interchangeable. Calls have the same *class* if
     /// they have the same arguments and response.
-    fn is_equal(&self, one: u32, other: u32) -> bool {
+    fn are_interchangeable(&self, one: u32, other: u32) -> bool {
         self.timeline.class(one) == self.timeline.class(other)
             && self.is_optional(one) == self.is_optional(other)
     }
@@ -505,18 +521,19 @@ impl<B: SlotSet> OrderSearch<B> {
             }
             Effect::Change { .. } | Effect::Total | Effect::Other => {
                 let next = self.step(call, config.state);
-                let is_alike = |next| self.is_alike(config.state, next, config.at);
-                next.is_some_and(|next| !skippable || !is_alike(next))
+                let changes_nothing = |next| self.are_states_alike(config.state, next, config.at);
+                next.is_some_and(|next| !skippable || !changes_nothing(next))
             }
         };
 
-        // The last move is tried first. Make that the skip, unless the next call needs this write.
         if skippable {
             self.moves.push(Move::Pass);
         }
         if possible {
             self.moves.push(Move::Place(call));
         }
+        // The last move in the list is tried first. With both moves, begin with the skip, unless
+        // the next call needs this write.
         if possible && skippable && !self.is_wanted_next(config, call) {
             let last = self.moves.len() - 1;
             self.moves.swap(last - 1, last);

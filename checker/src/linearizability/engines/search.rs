@@ -2,11 +2,12 @@
 //! late as possible. This file has the backtracking. The module `moves` adds the methods that list
 //! and apply the decisions, and explains each of the rules below.
 //!
-//! The search walks through the *moments*, the invocations and completions of the calls. It stops
-//! only at a completion whose call is not yet *placed* in the order. There it makes a *move*, such
-//! as to place that call, or another one first. It then *settles*: it advances as far as it can
-//! without another decision. The result is a *configuration* (`SearchState`). Its size depends on
-//! the number of concurrent calls, not on the length of the history.
+//! The search walks through the *moments*, the invocations and completions of the calls. A call
+//! is *open* between its two moments. The search stops only at a completion whose call is not yet
+//! *placed* in the order. There it makes a *move*, such as to place that call, or another one
+//! first. It then *settles*: it advances as far as it can without another decision. The result is a
+//! *configuration* (`SearchState`). Its size depends on the number of concurrent calls, not on the
+//! length of the history.
 //!
 //! A call *sees* a state if it depends on it, as a read or a cas does. Of the orders that look the
 //! same to all clients, only one is tried:
@@ -70,6 +71,7 @@ impl SearchStatus {
 pub(crate) struct OrderSearch<B> {
     pub(super) object: Arc<Object>,
     pub(super) timeline: Arc<Timeline>,
+    /// The current moment, with the calls that are open at it.
     pub(super) cursor: TimeCursor<B>,
     /// The table that gives meaning to `SearchState::used`.
     pub(super) used_sets: UsedSets,
@@ -93,8 +95,9 @@ pub(crate) struct OrderSearch<B> {
     /// The first completion whose call needs a state that no earlier call produces. No order can
     /// get past it.
     dead_end: Option<u32>,
-    /// The completion whose furthest orders are kept for a counterexample. Keeping them at every
-    /// completion would take quadratic time.
+    /// The *watched* completion, at which a counterexample is to show the longest partial orders.
+    /// The paths are kept only there, because copying them at every completion would take quadratic
+    /// time.
     watch: Option<u32>,
     pub(super) furthest: DeepestPoint,
 }
@@ -148,7 +151,8 @@ pub(crate) struct DeepestPoint {
     pub(crate) states: Vec<(StateId, Vec<Move>)>,
 }
 
-/// The interval at which configurations without a choice are remembered: one in this many.
+/// A configuration with at most one move is remembered only if its moment is a multiple of this.
+/// With `unlimited`, every configuration is remembered.
 const CACHE_EVERY: u32 = 4;
 
 /// The number of states that are kept to explain a refutation.
@@ -166,7 +170,7 @@ pub(super) struct WantedStates {
 }
 
 impl<B: SlotSet> OrderSearch<B> {
-    /// Prepares a search, which keeps the longest orders up to the completion `watch`.
+    /// Prepares a search, which keeps the longest orders that reach the completion `watch`.
     pub(crate) fn new(
         object: Arc<Object>,
         timeline: Arc<Timeline>,
@@ -346,8 +350,9 @@ impl<B: SlotSet> OrderSearch<B> {
             states.push((state, Vec::new()));
         }
 
-        // Copy the path only at the watched completion. Copying it at every advance would make the
-        // search quadratic.
+        // Keep the longest path to this state, but only at the watched completion. A new state is
+        // the last entry, unless the list was full. The comparison with `kept_state` catches that
+        // case.
         let place = known.unwrap_or(states.len() - 1);
         if Some(at) == self.watch
             && let (kept_state, kept_path) = &mut states[place]
@@ -371,11 +376,13 @@ impl<B: SlotSet> DepthFirst for OrderSearch<B> {
             + self.used_sets.bytes()
     }
 
-    fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
-        while *moves > 0 && self.progress == SearchStatus::Paused && limiter.allows(|| self.bytes())
+    fn run(&mut self, moves_left: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
+        while *moves_left > 0
+            && self.progress == SearchStatus::Paused
+            && limiter.allows(|| self.bytes())
         {
             self.try_next();
-            *moves -= 1;
+            *moves_left -= 1;
         }
         self.progress
     }

@@ -5,18 +5,21 @@
 //! the times no longer show which came first. The other engines go only by times, so they cannot
 //! keep such calls in order. This file adapts the search of Wing and Gong to do so.
 //!
-//! The search *places* one call after another in its order. A call is *ready* if its predecessor in
-//! its session, and all calls that ended before it began, are placed. So each session has at most
-//! one ready call. A *move* places one call that changes the state. The placed calls and the
-//! resulting state are a *configuration*. Three rules avoid most backtracking:
+//! The search is depth first, and *places* one call after another in its order. A call is *ready*
+//! if its predecessor in its session, and all calls that ended before it began, are placed. So each
+//! session has at most one ready call. A *move* places one call that is not a read. The placed
+//! calls and the resulting state of the object are a *configuration*.
 //!
-//! 1. A read that is possible now is placed now.
+//! # Three rules that avoid most backtracking
+//!
+//! 1. A read that is possible now is placed now. It changes nothing, so it is in no call's way.
 //! 2. No move may *strand* a call: overwrite a value that the call needs, if nothing can write that
 //!    value again before the call ends.
-//! 3. A state is *spent* if no unplaced call needs it. Suppose that some moves began in a spent
-//!    state, and all states since then are spent by now. These calls are a finished *block*: no
-//!    other call depends on what they wrote or overwrote. So if any order exists, it stays valid
-//!    when the block moves to its front, and the block's alternatives are never tried.
+//! 3. A state is *spent* if no unplaced call needs it. Suppose that a sequence of moves began in a
+//!    spent state, and every state that it has passed through or ended in is spent by now. Its
+//!    calls are a finished *block*: no other call depends on what they wrote or overwrote. Take any
+//!    valid order that continues differently from the start of the block. That order stays valid if
+//!    the block's calls are pulled forward to there. So alternatives to a block are never tried.
 //!
 //! ```text
 //! session A: write 1, read -> 2     all in one tick
@@ -27,15 +30,35 @@
 //! which would strand A's read. So it goes back, and begins with `write 1`. No call needs nil or 1,
 //! so that write is a block. The other three calls follow.
 //!
-//! If every value is written once, these rules leave nothing to guess: a write whose reads must
-//! wait for another write is abandoned at once, and every other write makes a block. If values
-//! repeat, a tick has many orders, and a bad start can take very long to fail. So a search that
-//! makes no progress *restarts*: it goes back a little, and shuffles the ready calls (Gomes, Selman
-//! and Kautz, "Boosting Combinatorial Search Through Randomization", 1998). The search remembers
-//! the failed configurations, and waits longer before each restart, so it misses no order.
+//! # Restarts
 //!
-//! The calls may be on several keys, which the sessions tie together; `joint` has the rules for
-//! that.
+//! If every value is written once, these rules leave nothing to guess. Either all reads of a write
+//! can follow it, and they make a block. Or one of them waits for another write, which rule 2
+//! forbids, so the search goes back at once.
+//!
+//! If values repeat, a tick has many orders, and a bad start can take very long to fail. So a
+//! search that makes no progress *restarts*: it goes back a little, and shuffles the ready calls
+//! (Gomes, Selman and Kautz, "Boosting Combinatorial Search Through Randomization", 1998). A
+//! restart loses no order, because each remaining frame of the stack tries all its moves again. The
+//! search still ends, because it remembers the failed configurations, and waits longer before each
+//! restart.
+//!
+//! # The code
+//!
+//! `run` repeats `try_next_move`, which works on the top `Frame` of the backtracking stack:
+//!
+//! 1. `restart_if_stuck` may drop some frames first.
+//! 2. `undo` takes back the calls that were placed after the frame.
+//! 3. `next_move` picks the frame's next call that rule 2 allows. If none is left, `abandon_frame`
+//!    backtracks.
+//! 4. `place` appends the call, and updates the ready calls.
+//! 5. `enter_configuration` applies rules 1 and 3, and pushes a new frame.
+//!
+//! A call with unknown outcome need not be placed at all. Such calls never count as ready, and
+//! `next_move` tries them last.
+//!
+//! A *joint* search finds one order for the calls on several keys, which the sessions tie together.
+//! The module `joint` has its extra rules.
 
 mod demand;
 mod joint;
@@ -66,9 +89,12 @@ const MOVES_UNTIL_RESTART: u64 = 64;
 /// The numbers of calls by which successive restarts go back, in rotation.
 const CALLS_BACK: [usize; 4] = [16, 32, 64, 256];
 
-/// The calls in order of invocation, each with its predecessor in its session.
+/// The input of a search. Everywhere else, a `u32` that stands for a call is an index into these
+/// lists.
 pub(crate) struct SessionCalls {
+    /// The calls, in order of invocation.
     pub(crate) calls: Vec<Call>,
+    /// Each call's predecessor: the latest earlier call of its session that completed, or `NONE`.
     pub(crate) previous: Vec<u32>,
 }
 
@@ -77,45 +103,51 @@ pub(crate) struct SessionSearch {
     keys: Vec<Key>,
     /// The memory of all `Key::demand`.
     demand_bytes: usize,
+    /// The calls on all keys.
     all: Arc<SessionCalls>,
     /// The key of each call, and its *guide*: an order that was already found for that key by
     /// itself. Empty if there is only one key.
     joint: JointCalls,
-    /// Each call's completed successor in its session, or `NONE`.
-    next: Vec<u32>,
+    /// For each call, the next call of its session that completes, or `NONE`.
+    successors: Vec<u32>,
     /// The rank of each call. Among ready calls, the lowest rank is tried first. The caller
     /// supplies the ranks, as its best guess of the order.
     ranks: Vec<u32>,
     /// The completed calls, sorted by completion.
     by_completion: Vec<u32>,
-    /// The calls with unknown outcome that can change the state, each with the previous equal call,
-    /// or `NONE`.
+    /// The calls with unknown outcome that can change the state, in order of invocation. Each comes
+    /// with the latest earlier one that is equal to it, or `NONE`.
     unknown: Vec<(u32, u32)>,
 
-    now: Position,
+    // The current configuration.
+    now: Progress,
     is_placed: Vec<bool>,
     /// The ready calls, sorted by rank. Calls of unknown outcome are not listed.
     ready: Vec<u32>,
     /// The order so far.
     placements: Vec<Placement>,
     /// A hash of the states of all keys. It is exact for one key. For several, a collision of its
-    /// 64 bits would make the search skip a configuration that it has not tried.
+    /// 64 bits would make the search skip a configuration that it has not tried, and perhaps miss
+    /// an order.
     fingerprint: u64,
     /// The backtracking stack.
     frames: Vec<Frame>,
 
     /// The configurations that lead to no order.
     failed: FxHashSet<Configuration>,
+    /// The memory of the lists of ready calls in `failed`.
     failed_bytes: usize,
-    /// Numbers the lists of placed calls with unknown outcome, so that a configuration needs only
-    /// one number for them. Maps the number of a list and one more call to the number of the longer
-    /// list.
-    used_ids: FxHashMap<(UsedId, u32), UsedId>,
+    /// Interns the lists of placed calls with unknown outcome. Maps the id of a list and one more
+    /// call to the id of the longer list.
+    unknown_lists: FxHashMap<(UnknownListId, u32), UnknownListId>,
+    /// The longest dead end so far. Progress is measured against it, and a refutation reports it.
     pub(crate) deepest: DeadEnd,
-    /// The number of restarts since the order last grew well beyond `deepest`.
+    /// The number of restarts since the order last grew well beyond `deepest`. While this is 0, the
+    /// ready calls are not shuffled.
     restarts: u32,
     moves_since_restart: u64,
-    /// Identifies the current shuffle of the ready calls. It grows with each new one.
+    /// Identifies the current sorting of the ready calls, and seeds its noise. Unlike `restarts`,
+    /// this never goes back.
     shuffle: u32,
     status: SearchStatus,
     /// True if a call had several possible results, as it may if a user supplied a nondeterministic
@@ -123,11 +155,13 @@ pub(crate) struct SessionSearch {
     pub(crate) is_given_up: bool,
 }
 
-type UsedId = u32;
+/// Stands for a list of placed calls with unknown outcome, so that a configuration needs only one
+/// number for them. The empty list has 0.
+type UnknownListId = u32;
 
 /// The ready calls, the fingerprint of the states, and the placed calls with unknown outcome. The
 /// ready calls determine which completed calls are placed.
-type Configuration = (Box<[u32]>, u64, UsedId);
+type Configuration = (Box<[u32]>, u64, UnknownListId);
 
 struct Key {
     object: Arc<Object>,
@@ -137,23 +171,25 @@ struct Key {
     demand: Option<Demand>,
 }
 
-/// A placed call, with the position and the state of its key before it.
+/// A placed call, with all that `undo` needs to take it back.
 #[derive(Clone, Copy)]
 struct Placement {
     call: u32,
-    before: Position,
-    state: StateId,
+    before: Progress,
+    /// The state of the call's key before the call.
+    state_before: StateId,
 }
 
-/// The search's progress through real time.
+/// The part of the history that the order has dealt with.
 #[derive(Clone, Copy)]
-struct Position {
-    /// The number of calls that have begun.
+struct Progress {
+    /// The number of calls that have *begun*: no unplaced call ended before their invocation. Calls
+    /// are numbered in order of invocation, so `call < begun` tests this. `NONE` never passes.
     begun: u32,
     /// The number of leading calls of `by_completion` that are placed.
     ended: u32,
     /// The placed calls with unknown outcome.
-    used: UsedId,
+    placed_unknown: UnknownListId,
 }
 
 /// A configuration whose moves are being tried.
@@ -174,7 +210,7 @@ struct Frame {
 #[derive(Default)]
 pub(crate) struct DeadEnd {
     pub(crate) order: Vec<u32>,
-    /// The call that blocked the order.
+    /// The call that blocked the order; `None` until the search has met a dead end.
     pub(crate) blamed: Option<u32>,
     /// The length of the prefix that `order` shares with the current order, and that need not be
     /// copied again.
@@ -209,7 +245,7 @@ impl SessionSearch {
     ) -> Self {
         let calls = &all.calls;
         let mut calls_of_keys = vec![Vec::new(); objects.len()];
-        let mut next = vec![NONE; calls.len()];
+        let mut successors = vec![NONE; calls.len()];
         let mut by_completion = Vec::with_capacity(calls.len());
         let (mut unknown, mut last_of_class) = (Vec::new(), FxHashMap::default());
         for (number, call) in (0..).zip(calls) {
@@ -217,8 +253,10 @@ impl SessionSearch {
             calls_of_keys[key].push(number);
             if !call.is_unknown() {
                 by_completion.push(number);
-                if let Some(next) = next.get_mut(all.previous[number as usize] as usize) {
-                    *next = number;
+                // Without a predecessor, the index is `NONE`, which is out of range.
+                let previous = all.previous[number as usize];
+                if let Some(successor) = successors.get_mut(previous as usize) {
+                    *successor = number;
                 }
             } else if !objects[key].effect(call.class).is_read_only() {
                 // Calls have the same class if they have the same arguments and response.
@@ -242,14 +280,14 @@ impl SessionSearch {
             keys,
             all: Arc::clone(all),
             joint,
-            next,
+            successors,
             ranks,
             by_completion,
             unknown,
-            now: Position {
+            now: Progress {
                 begun: 0,
                 ended: 0,
-                used: 0,
+                placed_unknown: 0,
             },
             is_placed: vec![false; calls.len()],
             ready: Vec::new(),
@@ -258,7 +296,7 @@ impl SessionSearch {
             frames: Vec::new(),
             failed: FxHashSet::default(),
             failed_bytes: 0,
-            used_ids: FxHashMap::default(),
+            unknown_lists: FxHashMap::default(),
             deepest: DeadEnd::default(),
             restarts: 0,
             moves_since_restart: 0,
@@ -267,7 +305,7 @@ impl SessionSearch {
             is_given_up: false,
         };
         search.advance_time();
-        search.enter();
+        search.enter_configuration();
         search
     }
 
@@ -278,7 +316,7 @@ impl SessionSearch {
             if is_over || !limiter.allows(|| self.bytes()) {
                 break;
             }
-            self.try_next();
+            self.try_next_move();
         }
         self.status
     }
@@ -299,8 +337,8 @@ impl SessionSearch {
 
     /// Returns the size in bytes, without the calls.
     pub(crate) fn bytes(&self) -> usize {
-        // `next`, `ranks` and `by_completion` each have up to one number for each call.
-        let numbers = 3 * self.next.len() + self.deepest.order.capacity();
+        // `successors`, `ranks` and `by_completion` each have up to one number for each call.
+        let numbers = 3 * self.successors.len() + self.deepest.order.capacity();
         numbers * size_of::<u32>()
             + self.joint.bytes()
             + self.placements.capacity() * size_of::<Placement>()
@@ -308,26 +346,28 @@ impl SessionSearch {
             + self.demand_bytes
             + self.failed.capacity() * size_of::<Configuration>()
             + self.failed_bytes
-            + self.used_ids.capacity() * size_of::<((UsedId, u32), UsedId)>()
+            + self.unknown_lists.capacity() * size_of::<((UnknownListId, u32), UnknownListId)>()
     }
 
     /// Counts a move, and restarts if too many have brought no progress. Stops shuffling once the
     /// order is well past the dead end.
     fn restart_if_stuck(&mut self) {
-        let reached = self.deepest.order.len();
+        let dead_end_len = self.deepest.order.len();
         self.moves_since_restart += 1;
-        if self.placements.len() > reached {
+        if self.placements.len() > dead_end_len {
             self.moves_since_restart = 0;
-            // The shuffle has got past the dead end. From here on, the caller's ranks are the best
-            // guess again.
-            if self.restarts > 0 && self.placements.len() > reached + CALLS_BACK[0] {
+            // Once the order is further past the dead end than the shortest restart goes back, the
+            // shuffle has done its work. The caller's ranks are then the best guess again.
+            let is_well_past = self.placements.len() > dead_end_len + CALLS_BACK[0];
+            if self.restarts > 0 && is_well_past {
                 self.reshuffle(0);
             }
         } else if self.moves_since_restart > MOVES_UNTIL_RESTART * u64::from(self.restarts + 1) {
-            // Drop the frames within `back` calls of the dead end, but always keep the first.
+            // Drop the frames within `back` calls of the dead end. Always keep the first, because
+            // an empty stack means that there is no order.
             let back = CALLS_BACK[self.restarts as usize % CALLS_BACK.len()];
-            let earlier = |it: &Frame| it.depth as usize + back <= reached;
-            let kept = self.frames.partition_point(earlier);
+            let is_far_enough = |it: &Frame| it.depth as usize + back <= dead_end_len;
+            let kept = self.frames.partition_point(is_far_enough);
             self.frames.truncate(kept.max(1));
             self.reshuffle(self.restarts + 1);
         }
@@ -343,8 +383,9 @@ impl SessionSearch {
         }
     }
 
-    /// Returns the sort key of a call. After a restart, noise of up to the call's duration
-    /// shuffles the ranks.
+    /// Returns the sort key of a call. After a restart, noise shuffles the ranks. A rank is usually
+    /// a position among the events, so the noise is at most the number of events that the call
+    /// spans.
     fn rank(&self, call: u32) -> (u64, u32) {
         let Call {
             invoked, completed, ..
@@ -357,7 +398,8 @@ impl SessionSearch {
         (rank, call)
     }
 
-    fn try_next(&mut self) {
+    /// Tries one more move from the top frame, or backtracks if it has none left.
+    fn try_next_move(&mut self) {
         self.restart_if_stuck();
         let Some(frame) = self.frames.last_mut() else {
             self.status = SearchStatus::Refuted;
@@ -376,17 +418,21 @@ impl SessionSearch {
         let Some((call, state)) = self.next_move() else {
             return self.abandon_frame();
         };
-        self.is_given_up |= !self.key(call).object.steps.choices(state).is_empty();
+        // `choices` lists the states that `state` stands for, and is empty for a single one.
+        let has_several_results = !self.key(call).object.steps.choices(state).is_empty();
+        self.is_given_up |= has_several_results;
         self.place(call, state);
         // With several keys, the calls that need the new value may wait, through other keys, for a
-        // call that overwrites it. Such a move gets no frame, so the next `try_next` undoes it.
+        // call that overwrites it. Such a move gets no frame, so the next `try_next_move` undoes
+        // it.
         if self.keys.len() == 1 || !self.is_deadlocked_after(call) {
-            self.enter();
+            self.enter_configuration();
         }
     }
 
-    /// Places all possible reads, and records the resulting configuration in a new frame.
-    fn enter(&mut self) {
+    /// Places all possible reads (rule 1). Then pushes a frame for the resulting configuration,
+    /// unless the order is complete, or the configuration has failed before.
+    fn enter_configuration(&mut self) {
         while let Some(read) = self.find_possible_read() {
             self.place(read, self.key(read).state);
         }
@@ -431,7 +477,7 @@ impl SessionSearch {
         let block = self.frames[first].depth as usize..self.placements.len();
         if block
             .rev()
-            .all(|index| self.is_spent(FIRST_KEY, self.placements[index].state))
+            .all(|index| self.is_spent(FIRST_KEY, self.placements[index].state_before))
         {
             self.frames.truncate(first);
         }
@@ -446,24 +492,30 @@ impl SessionSearch {
 
     /// Returns the last frame's next untried call that can follow, with the state after it.
     ///
-    /// The candidates come in three groups: the promising ready calls, the other ready calls, and
-    /// the calls of unknown outcome. So `tried` passes over the ready calls twice.
+    /// The frame's `tried` counts through three groups of candidates:
+    ///
+    /// 1. The promising ready calls. With one key, these are the calls that are not premature. With
+    ///    several, they are the calls that come next in their key's guide.
+    /// 2. The other ready calls, in a second pass over the same list.
+    /// 3. The calls of unknown outcome.
     fn next_move(&mut self) -> Option<(u32, StateId)> {
         loop {
-            let (tried, count) = (self.frames.last()?.tried as usize, self.ready.len());
-            let is_first_pass = tried < count;
-            let call = if tried < 2 * count && self.keys.len() > 1 {
-                self.guided_move(self.ready[tried % count], is_first_pass)
-            } else if tried < 2 * count {
-                let call = self.ready[tried % count];
+            let (tried, ready_count) = (self.frames.last()?.tried as usize, self.ready.len());
+            let is_first_pass = tried < ready_count;
+            let is_among_ready = tried < 2 * ready_count;
+            let call = if is_among_ready && self.keys.len() > 1 {
+                self.guided_move(self.ready[tried % ready_count], is_first_pass)
+            } else if is_among_ready {
+                let call = self.ready[tried % ready_count];
                 let is_promising = !self.is_premature(call);
                 (is_promising == is_first_pass).then_some(call)
             } else {
-                let (call, previous_equal) = *self.unknown.get(tried - 2 * count)?;
-                // Every useful call of unknown outcome changes the state, so rule 2 may forbid all.
+                let (call, previous_equal) = *self.unknown.get(tried - 2 * ready_count)?;
+                // A call of unknown outcome is of use only if it changes the state. If any change
+                // would strand a call (rule 2), the whole group can be skipped.
                 let must_keep_state =
                     self.keys.len() == 1 && self.find_stranded(FIRST_KEY, NONE).is_some();
-                // The list is in order of invocation, so the later calls have not begun either.
+                // The list is in order of invocation. If this call has not begun, no later one has.
                 let has_begun = call < self.now.begun;
                 if !has_begun || must_keep_state {
                     return None;
@@ -488,6 +540,7 @@ impl SessionSearch {
     fn is_premature(&mut self, call: u32) -> bool {
         let Key { object, demand, .. } = &mut self.keys[FIRST_KEY];
         let effect_of = |call: u32| object.effect(self.all.calls[call as usize].class);
+        // `leaves()` is the state that a call writes, and `needs()` the state that it must find.
         let (Some(state), Some(demand)) = (effect_of(call).leaves(), demand) else {
             return false;
         };
@@ -507,8 +560,8 @@ impl SessionSearch {
         })
     }
 
-    /// Returns the state after a call that changes something. Returns `None` if the call is
-    /// impossible now, is useless, or would strand another call.
+    /// Returns the state after a call, if the call is a move that may be made now. Returns `None`
+    /// if it is a read, is impossible, is useless, or would strand another call.
     fn state_after(&mut self, call: u32) -> Option<StateId> {
         if self.effect(call).is_read_only() {
             return None;
@@ -532,7 +585,8 @@ impl SessionSearch {
             return false;
         }
 
-        // No call waits for this one, so it can wait until another call on its key is ready.
+        // This call has no deadline. Its only use is to give another call on its key a state that
+        // it needs, so put it off until such a call is ready.
         let key = self.joint.key_of(call);
         let is_wanted = self.ready.iter().any(|it| self.joint.key_of(*it) == key);
         let written = self.effect(call).leaves();
@@ -562,7 +616,8 @@ impl SessionSearch {
             self.failed_bytes += size_of_val(&*self.ready);
             self.failed.insert(self.configuration());
         }
-        if self.placements.len() <= self.deepest.order.len() && self.deepest.blamed.is_some() {
+        let has_earlier_dead_end = self.deepest.blamed.is_some();
+        if has_earlier_dead_end && self.placements.len() <= self.deepest.order.len() {
             return;
         }
 
@@ -582,7 +637,7 @@ impl SessionSearch {
     fn configuration(&self) -> Configuration {
         let mut ready: Box<[u32]> = self.ready.as_slice().into();
         ready.sort_unstable();
-        (ready, self.fingerprint, self.now.used)
+        (ready, self.fingerprint, self.now.placed_unknown)
     }
 
     fn call(&self, call: u32) -> Call {
@@ -603,37 +658,41 @@ impl SessionSearch {
         key.object.step(self.call(call).class, key.state)
     }
 
+    /// Sets the state of a call's key, and updates the fingerprint.
     fn set_state(&mut self, call: u32, state: StateId) {
         let key = self.joint.key_of(call);
         let before = std::mem::replace(&mut self.keys[key].state, state);
         self.fingerprint ^= scramble(key, before) ^ scramble(key, state);
     }
 
+    /// Appends a call to the order. `state` is the state of its key after it.
     fn place(&mut self, call: u32, state: StateId) {
         self.placements.push(Placement {
             call,
             before: self.now,
-            state: self.key(call).state,
+            state_before: self.key(call).state,
         });
         self.is_placed[call as usize] = true;
         self.set_state(call, state);
-        // A call of unknown outcome holds no other call back, so only `used` changes.
+        // No call waits for a call of unknown outcome, so the ready calls stay the same.
         if self.call(call).is_unknown() {
-            let new = self.used_ids.len() as UsedId + 1;
-            self.now.used = *self.used_ids.entry((self.now.used, call)).or_insert(new);
+            let unused_id = self.unknown_lists.len() as UnknownListId + 1;
+            let longer_list = self.unknown_lists.entry((self.now.placed_unknown, call));
+            self.now.placed_unknown = *longer_list.or_insert(unused_id);
             return;
         }
 
         self.ready.retain(|it| *it != call);
         // The session's next call becomes ready, if it has begun.
-        let next = self.next[call as usize];
-        if next < self.now.begun {
-            self.add_ready(next);
+        let successor = self.successors[call as usize];
+        if successor < self.now.begun {
+            self.add_ready(successor);
         }
         self.advance_time();
     }
 
-    /// Begins every call that was invoked before the earliest unplaced completion.
+    /// Updates `now.ended` and `now.begun`. Every call that was invoked by the earliest completion
+    /// of an unplaced call has begun, and becomes ready unless it waits for its predecessor.
     fn advance_time(&mut self) {
         let mut deadline = NEVER;
         while let Some(&first) = self.by_completion.get(self.now.ended as usize) {
@@ -656,29 +715,32 @@ impl SessionSearch {
 
     fn add_ready(&mut self, call: u32) {
         let rank = self.rank(call);
-        let place = self.ready.partition_point(|it| self.rank(*it) < rank);
-        self.ready.insert(place, call);
+        let index = self.ready.partition_point(|it| self.rank(*it) < rank);
+        self.ready.insert(index, call);
     }
 
+    /// Takes the last call out of the order.
     fn undo(&mut self) {
         let Some(placement) = self.placements.pop() else {
             return;
         };
         let Placement { call, before, .. } = placement;
         self.now = before;
-        self.set_state(call, placement.state);
+        self.set_state(call, placement.state_before);
         self.is_placed[call as usize] = false;
         self.deepest.shared = self.deepest.shared.min(self.placements.len());
 
         let undone = self.call(call);
         let key = &mut self.keys[self.joint.key_of(call)];
+        // The index's look-ups have moved past the call since it was placed.
         if let Some(demand) = &mut key.demand {
             demand.restore(&key.object, undone);
         }
         if !undone.is_unknown() {
-            let next = self.next[call as usize];
+            let successor = self.successors[call as usize];
             // Remove the calls that became ready because of this one.
-            self.ready.retain(|it| *it < before.begun && *it != next);
+            self.ready
+                .retain(|it| *it < before.begun && *it != successor);
             self.add_ready(call);
         }
     }

@@ -12,10 +12,14 @@
 //! moments           B0 B1 E0 B2 E2 E1
 //! ```
 //!
-//! The timeline also records how long each state matters. A call *sees* a state if it can tell that
-//! state from others: a read returns it, or a cas expects it. A failed cas also *avoids* that
-//! state: it is possible in all others. Once no later call sees a state, the search need not place
-//! a write of it, and can treat all such states as one.
+//! Moments are numbered by their place in this list. A `Call` has other times, `invoked` and
+//! `completed`, which are positions among the events of the history. A call with unknown outcome
+//! has only a beginning, and holds no slot.
+//!
+//! The timeline also records how long each state of the object matters. A call *sees* a state if it
+//! can tell that state from others: a read returns it, or a cas expects it. A failed cas also
+//! *avoids* that state: it is possible in all others. Once no later call sees a state, the search
+//! need not place a write of it, and can treat all such states as one.
 //!
 //! With appends, a state also matters if it can grow into one that is seen. If a read that ends at
 //! moment 9 returns "ab", then "a" counts as seen until moment 9 too.
@@ -64,10 +68,10 @@ pub(crate) struct SearchRules {
     /// For each call, true if it need not take effect. If it does, it must do so before its
     /// completion.
     pub(crate) optional: Vec<bool>,
-    /// True if calls with unknown outcome can be used any number of times once they have begun.
-    /// This allows more orders, so only a refutation is conclusive. But the search need not count
-    /// how many of these calls each partial order has used, so far fewer partial orders are
-    /// distinct.
+    /// True if a call with unknown outcome can take effect any number of times once it has begun.
+    /// This allows more orders than the history does, so only a refutation is conclusive. In
+    /// return, the search need not track which of these calls it has used, so it has far fewer
+    /// cases to tell apart.
     pub(crate) unlimited: bool,
 }
 
@@ -87,8 +91,9 @@ impl CallEnd {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moment {
-    /// The beginning of a call that will complete.
+    /// The beginning of a call that will complete. Each variant holds an index in `calls`.
     Begin(u32),
+    /// The beginning of a call with unknown outcome.
     BeginUnknown(u32),
     End(u32),
 }
@@ -153,6 +158,7 @@ impl Timeline {
         self.last_moment(&self.avoided_until, state)
     }
 
+    /// Looks up `state` in `until`, which is `seen_until` or `avoided_until`.
     #[inline]
     fn last_moment(&self, until: &[u32], state: StateId) -> u32 {
         // The prefix of a string matters as long as the whole string does.
@@ -175,40 +181,44 @@ impl Timeline {
 
     /// Lists the moments in order, and assigns the slots. Returns false if `limiter` stops.
     fn build_moments(&mut self, object: &Object, limiter: &mut Limiter<'_>) -> bool {
-        // The calls are usually sorted already. Then `order` stays empty, which saves its memory.
-        let mut order: Vec<u32> = Vec::new();
+        // `sorted` lists the calls by their invocations. They are usually in that order already,
+        // and the list then stays empty to save its memory.
+        let mut sorted: Vec<u32> = Vec::new();
         if !self.calls.is_sorted_by_key(|call| call.invoked) {
-            order.extend(0..self.calls.len() as u32);
-            sort_by_u64(&mut order, |&call| self.calls[call as usize].invoked.into());
+            sorted.extend(0..self.calls.len() as u32);
+            sort_by_u64(&mut sorted, |&call| {
+                self.calls[call as usize].invoked.into()
+            });
         }
 
         self.moments.reserve_exact(2 * self.calls.len());
-        let mut free = Vec::new();
+        let mut free_slots = Vec::new();
+        // The open calls as `(completed, call)`, with the earliest completion on top.
         let mut open = BinaryHeap::new();
-        for place in 0..self.calls.len() {
+        for rank in 0..self.calls.len() {
             // Reserving no memory just checks the limits.
-            if place % CALLS_IN_SLICE == 0 && !limiter.reserve(0) {
+            if rank % CALLS_IN_SLICE == 0 && !limiter.reserve(0) {
                 return false;
             }
-            let call = order.get(place).map_or(place as u32, |&call| call);
+            let call = sorted.get(rank).map_or(rank as u32, |&call| call);
             let Call {
                 class,
                 invoked,
                 completed,
             } = self.calls[call as usize];
 
-            // Calls at the same position overlap, so the invocation comes before the completion.
-            self.end_calls_before(invoked, &mut open, &mut free);
+            // A call that completes at the position `invoked` overlaps this one, so it stays open.
+            self.end_calls_before(invoked, &mut open, &mut free_slots);
             if completed != NEVER {
                 self.moments.push(Moment::Begin(call));
                 open.push(Reverse((completed, call)));
-                self.ends[call as usize].slot = free.pop().unwrap_or_else(|| self.add_slot());
+                self.ends[call as usize].slot = free_slots.pop().unwrap_or_else(|| self.add_slot());
             } else if !object.effect(class).is_read_only() {
                 self.moments.push(Moment::BeginUnknown(call));
             }
         }
 
-        self.end_calls_before(NEVER, &mut open, &mut free);
+        self.end_calls_before(NEVER, &mut open, &mut free_slots);
         true
     }
 
@@ -217,29 +227,32 @@ impl Timeline {
         self.slots as u32 - 1
     }
 
-    /// Lists the completions before the event `place`, and frees their slots.
+    /// Lists the ends of the calls that complete before this position in the history, and frees
+    /// their slots.
     fn end_calls_before(
         &mut self,
-        place: u32,
+        position: u32,
         open: &mut BinaryHeap<Reverse<(u32, u32)>>,
-        free: &mut Vec<u32>,
+        free_slots: &mut Vec<u32>,
     ) {
         while let Some(&Reverse((completed, call))) = open.peek()
-            && completed < place
+            && completed < position
         {
             open.pop();
             let end = &mut self.ends[call as usize];
             end.moment = self.moments.len() as u32;
-            free.push(end.slot);
+            free_slots.push(end.slot);
             self.moments.push(Moment::End(call));
         }
     }
 
-    /// Finds the first completion that no order can explain, because no earlier call produces the
-    /// state that it needs. This finds most wrong reads. Without it, a search would try every order
-    /// of the earlier calls to explain them.
+    /// Returns the first end of a call that needs a state which no call so far produces. No order
+    /// can get past that moment. An example is a read of 3 that ends before any write of 3 has
+    /// begun. This finds most wrong reads. Without it, a search would try every order of the
+    /// earlier calls to explain them. `None` proves nothing.
     pub(super) fn find_dead_end(&self, object: &Object, rules: &SearchRules) -> Option<u32> {
-        // A set of states, as a list with 1 for each member.
+        // The initial states and the results of the calls that have begun. The set is a list by
+        // state, with 1 for each member.
         let mut produced: Vec<u32> = Vec::new();
         let insert = |set: &mut Vec<u32>, state: StateId| raise(set, state, 1);
         // `UNNAMED` stands for the states that no call mentions, so no call needs it.
@@ -247,7 +260,7 @@ impl Timeline {
             insert(&mut produced, start);
         }
 
-        for (place, &moment) in (0..).zip(&self.moments) {
+        for (number, &moment) in (0..).zip(&self.moments) {
             match moment {
                 Moment::Begin(call) | Moment::BeginUnknown(call) => {
                     let effect = object.effect(self.class(call));
@@ -255,7 +268,8 @@ impl Timeline {
                     match effect.leaves() {
                         Some(to) => insert(&mut produced, to),
                         None if effect.is_read_only() => {}
-                        // Only a search can find the results of such a call.
+                        // The result of a call such as an append depends on the order, so the set
+                        // would be incomplete from here on.
                         None => return None,
                     }
                 }
@@ -264,7 +278,7 @@ impl Timeline {
                     let is_missing = |state: StateId| produced.get(state as usize) != Some(&1);
                     let is_optional = rules.optional.get(call as usize) == Some(&true);
                     if needed.is_some_and(is_missing) && !is_optional {
-                        return Some(place);
+                        return Some(number);
                     }
                 }
             }
@@ -304,8 +318,9 @@ impl Timeline {
         }
 
         // `propagate` raises the entry of each state to those of the states that appends can turn
-        // it into. Its result is the same for both lists. `None` means that the object does not
-        // know where appends lead, so every state matters until the last append.
+        // it into. It returns the object's map of prefixes, which is the same for both lists.
+        // `None` means that the object does not know where appends lead, so every state matters
+        // until the last append.
         object.steps.propagate(&mut self.avoided_until);
         match object.steps.propagate(&mut self.seen_until) {
             Some(prefixes) => self.prefixes = prefixes,
@@ -326,12 +341,15 @@ fn raise(by_state: &mut Vec<u32>, state: StateId, value: u32) {
 /// A position in a timeline, with the open calls.
 #[derive(Debug)]
 pub(crate) struct TimeCursor<B> {
+    /// The next moment. All earlier ones have been passed.
     pub(crate) at: u32,
+    /// The slots of the open calls.
     pub(crate) open: B,
     /// The call in each open slot.
     holders: Vec<u32>,
-    /// Interchangeable calls with unknown outcome form a *kind*. For each kind, this counts the
-    /// calls that have begun.
+    /// For each *kind* of call with unknown outcome, the number of calls that have begun. A kind
+    /// has the calls that can replace each other in an order: those of one class, or all writes of
+    /// values that no call sees.
     begun: Vec<u32>,
 }
 

@@ -10,14 +10,21 @@
 //!    with unknown outcome never completes, so nothing after it is forgotten.
 //! 2. Registers: a write *hides* the calls that completed before it began. For example, after
 //!    `write 1`, `read -> 1` and `write 2` in a row, no later call can depend on the first two. A
-//!    write with unknown outcome stays, because it may take effect at any later time, unless it
-//!    certainly has already.
+//!    write with unknown outcome stays, because it may take effect at any later time. It goes only
+//!    if a hidden call has seen its value, and nothing else can have written that value.
 //!
 //! Sets and logs forget nothing.
+//!
+//! The second way invents no violation, because a valid order stays valid without the forgotten
+//! calls. Each forgotten write comes before the hiding write. Each remaining read or cas that
+//! completes begins after the hiding write, so it does not depend on them.
 //!
 //! Only the second way can hide a violation. A forgotten read may have been the only proof that one
 //! of two concurrent writes came first, or that a write with unknown outcome had already taken
 //! effect.
+//!
+//! The window stores *operations*, as the history has them. For a search, `encode` turns them into
+//! numbered *calls*, and leaves out those that cannot matter, such as a failed write.
 //!
 //! A *move* is one decision of a search, such as to put a call next in the order. Moves also
 //! measure its work.
@@ -45,10 +52,10 @@ const MOVES_PER_OPERATION: u64 = 1 << 8;
 const MEMORY_MAX: usize = 1 << 28;
 
 /// The usual memory for each operation while it is checked, in bytes.
-const BYTES_TO_JUDGE: usize = 256;
+const BYTES_TO_CHECK: usize = 256;
 
-/// The number of calls that must have begun after a write and after all calls that overlap it,
-/// before the write hides anything.
+/// The number of latest calls that no write hides. They must all have begun after the hiding write,
+/// and the calls that overlap it, have completed.
 const CALLS_KEPT: usize = 8;
 
 /// The number of recent writes that are examined to find one that hides earlier calls.
@@ -63,7 +70,7 @@ pub(super) struct KeyWindow {
     /// The number of events on the key, which is the position of the next one.
     events: u32,
     /// The number of events that the last check covered.
-    judged_events: u32,
+    checked_events: u32,
 }
 
 struct WindowOp {
@@ -96,17 +103,17 @@ impl KeyWindow {
     }
 
     pub(super) fn is_judged(&self) -> bool {
-        self.judged_events == self.events
+        self.checked_events == self.events
     }
 
     pub(super) fn bytes(&self) -> usize {
         let answers = self.operations.iter().flat_map(|it| &it.completion);
         let arguments = self.operations.iter().map(|it| &it.argument);
         let values = arguments.chain(answers.map(|answer| &answer.value));
-        let to_judge = if self.is_judged() { 0 } else { self.len() };
+        let to_check = if self.is_judged() { 0 } else { self.len() };
         self.operations.capacity() * size_of::<WindowOp>()
             + values.map(heap_size::value).sum::<usize>()
-            + to_judge * BYTES_TO_JUDGE
+            + to_check * BYTES_TO_CHECK
     }
 
     pub(super) fn invoke(&mut self, process: u64, f: &'static str, argument: &Value) {
@@ -166,8 +173,8 @@ impl KeyWindow {
             return Ok(WindowResult::GivenUp);
         }
 
-        self.judged_events = self.events;
-        // Forget operations only if the key was checked as a whole, and not in parts.
+        self.checked_events = self.events;
+        // Forgetting needs one order of all calls. If the key was split into parts, there is none.
         if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
             self.forget_old_operations(whole, &order);
         }
@@ -206,7 +213,7 @@ impl KeyWindow {
     ) -> WindowResult {
         let end = |it: &WindowOp| Some((it.completed, it.completion.as_ref()?.index));
         let mut ends: Vec<(u32, u64)> = self.operations.iter().filter_map(end).collect();
-        ends.retain(|&(position, _)| position >= self.judged_events);
+        ends.retain(|&(position, _)| position >= self.checked_events);
         ends.sort_unstable();
 
         let first = ends.partition_point(|&(position, _)| {
@@ -230,8 +237,12 @@ impl KeyWindow {
                 (0..calls.len()).map(|call| call < length).collect()
             }
             None => {
-                let open = self.operations.iter().find(|it| it.completed == NEVER);
-                hidden_calls(&key.object, &calls, open.map_or(NEVER, |it| it.invoked))
+                let first_open = self.operations.iter().find(|it| it.completed == NEVER);
+                hidden_calls(
+                    &key.object,
+                    &calls,
+                    first_open.map_or(NEVER, |it| it.invoked),
+                )
             }
         };
 
@@ -284,10 +295,10 @@ fn finished_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(u
     }
 }
 
-/// Returns, for each call, whether the last suitable write hides it. No call is open before the
-/// position `open`.
-fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
-    let Some(write) = hiding_write(object, calls, open) else {
+/// Returns, for each call, whether the write that `hiding_write` finds hides it. `open_since` is
+/// the position at which the oldest operation that still awaits its completion began, or `NEVER`.
+fn hidden_calls(object: &Object, calls: &[Call], open_since: u32) -> Vec<bool> {
+    let Some(write) = hiding_write(object, calls, open_since) else {
         return vec![false; calls.len()];
     };
 
@@ -297,7 +308,8 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
     let uses = state_uses(object, calls, write);
     let has_taken_effect = |effect: Effect<StateId>| {
         let written = effect.leaves();
-        let is_only_source = !uses.contains_key(&None)
+        let has_unpredictable_writer = uses.contains_key(&None);
+        let is_only_source = !has_unpredictable_writer
             && written != Some(object.initial)
             && uses[&written].writers == 1;
         is_only_source && uses[&written].is_needed_by_hidden
@@ -319,12 +331,13 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
 }
 
 /// Finds the last write after which no call can depend on an earlier state.
-fn hiding_write<'a>(object: &Object, calls: &'a [Call], open: u32) -> Option<&'a Call> {
+fn hiding_write<'a>(object: &Object, calls: &'a [Call], open_since: u32) -> Option<&'a Call> {
     // A call's class identifies its arguments and response, and so its effect.
     let effect = |call: &Call| object.effect(call.class);
     let is_write = |call: &Call| matches!(effect(call), Effect::Replace(_));
     let first_kept = calls.iter().rev().nth(CALLS_KEPT - 1);
-    let until = first_kept.map_or(0, |call| call.invoked).min(open);
+    // The write and its overlapping calls must have completed by then.
+    let until = first_kept.map_or(0, |call| call.invoked).min(open_since);
 
     // A call that overlaps the write may come before it. An overlapping read is forgotten, and
     // another write needs no earlier state. But a cas may need one, and then this write cannot hide

@@ -30,14 +30,14 @@ enum Replayed {
 impl KeySteps {
     /// Returns a state after these calls, or `None` if they are impossible in this order.
     pub(super) fn replay_order(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
-        match self.replay_all(start, classes) {
+        match self.replay_with_all_states(start, classes) {
             Replayed::Reached(state) => Some(state),
             Replayed::Impossible => None,
-            Replayed::TooManyStates => self.replay_one(start, classes),
+            Replayed::TooManyStates => self.replay_depth_first(start, classes),
         }
     }
 
-    fn replay_all(&self, mut state: StateId, classes: &[u32]) -> Replayed {
+    fn replay_with_all_states(&self, mut state: StateId, classes: &[u32]) -> Replayed {
         for class in classes {
             if self.states(state).len() > REPLAYED_MAX {
                 return Replayed::TooManyStates;
@@ -51,7 +51,7 @@ impl KeySteps {
     }
 
     /// Finds one possible state after these calls, by a depth-first search through the choices.
-    fn replay_one(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
+    fn replay_depth_first(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
         let mut visited = FxHashSet::default();
         let mut open = vec![(0, start)];
         while let Some((position, state)) = open.pop() {

@@ -1,16 +1,18 @@
-//! Decides the linearizability of priority queues with equal values, for the monitor in the parent
-//! module. It works in *rounds*: each decides the history under one assignment of inserts to polls,
-//! and then changes the assignment.
+//! Decides the linearizability of priority queues with equal values. The monitor in the parent
+//! module needs distinct values, so that each poll (`ItemOp::Take`) identifies its insert
+//! (`ItemOp::Put`).
 //!
-//! Equal values never block each other, and a poll may have taken any of them. So a history is
-//! valid exactly if it is valid for some assignment of inserts to polls. One valid assignment is
-//! enough, but a refutation must hold for all of them.
+//! With equal values, a poll may have taken any of the copies, since they have the same priority.
+//! An *assignment* says which insert each poll took, and so makes the values distinct. A history is
+//! valid exactly if it is valid for some assignment. There are too many to try, so `decide` works
+//! in *rounds*:
 //!
-//! If a round fails, it *blames* a few operations that have no order by themselves. The next step
-//! takes those, with all other operations on their values, and tries this subset with every
-//! assignment. An order of the whole history stays valid when other values are removed. So if no
-//! assignment suits the subset, the history is refuted. Otherwise, the next round uses the one that
-//! did.
+//! 1. Check the whole history with the current assignment, at first a guess. If it is valid, stop.
+//! 2. Otherwise the monitor *blames* a few operations that have no order by themselves. Take all
+//!    operations blamed so far, and all others on their values.
+//! 3. Try this subset with every assignment. If one suits it, use that in the next round.
+//! 4. If none does, the history is refuted. An order of the whole history would stay valid without
+//!    the other values, and so be an order of the subset.
 //!
 //! This history is valid if the first poll took the first 7, and invalid with the other assignment:
 //!
@@ -31,7 +33,7 @@ use crate::monitors::{Decision, Interval, NONE, TimedOp};
 
 /// The maximum number of assignments that one round tries. Their total can be factorial in the
 /// number of polls.
-const CHOICES_MAX: u32 = 1000;
+const ASSIGNMENTS_MAX: u32 = 1000;
 /// The maximum number of polls that one round reassigns.
 const POLLS_MAX: usize = 16;
 /// The maximum number of rounds. Each decides the whole history once.
@@ -45,6 +47,8 @@ const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
 pub(super) struct Matching<'a> {
+    /// The operations, each from its invocation (`from`) to its completion (`until`). Everywhere
+    /// else, an operation is its index in this list.
     intervals: &'a [Interval<ItemOp>],
     values: FxHashMap<u32, ValueOps>,
     /// For each poll, the insert whose value it took; [`NONE`] if it has none.
@@ -105,7 +109,8 @@ impl<'a> Matching<'a> {
         })
     }
 
-    /// Returns the value that an operation inserts or returns.
+    /// Returns the value that an operation inserts or returns. `None` for a poll that found the
+    /// queue empty, or whose outcome is unknown.
     fn value(&self, operation: u32) -> Option<u32> {
         let interval = self.intervals.get(operation as usize)?;
         match interval.operation {
@@ -122,7 +127,8 @@ impl<'a> Matching<'a> {
             .is_some_and(|ops| ops.inserts.len() > 1)
     }
 
-    /// Decides the history, where `rank` orders the values by priority.
+    /// Decides the history, where `rank` orders the values by priority. Returns `None` if it gives
+    /// up at a limit.
     pub(super) fn decide(
         mut self,
         rank: &dyn Fn(u32) -> u32,
@@ -154,11 +160,11 @@ impl<'a> Matching<'a> {
                 return None;
             }
 
-            let mut choices = CHOICES_MAX;
-            if !self.try_assignments(&subset, &polls, 0, rank, &mut choices, limiter)? {
-                // Blame only the completed operations. If they had an order by themselves, the
-                // subset would have one too, in which the operations of unknown outcome have no
-                // effect.
+            let mut tries_left = ASSIGNMENTS_MAX;
+            if !self.try_assignments(&subset, &polls, 0, rank, &mut tries_left, limiter)? {
+                // The completed operations of the subset are enough for the counterexample. Suppose
+                // that they had an order. The operations of unknown outcome could all have had no
+                // effect, so the whole subset would have an order too.
                 subset.retain(|&operation| self.intervals[operation as usize].completed.is_some());
                 return Some(Decision::refuted(subset));
             }
@@ -192,33 +198,34 @@ impl<'a> Matching<'a> {
             .collect()
     }
 
-    /// Tries all assignments of the polls from `place` on. Returns whether the operations in
-    /// `subset` are valid with one of them, and keeps it. `None` if `choices` or a limit runs out.
+    /// Tries all assignments for `polls[index..]`, while the earlier polls keep their inserts.
+    /// Returns whether the operations in `subset` are valid with one of them, which then stays in
+    /// `took`. Returns `None` if `tries_left` or a limit runs out.
     fn try_assignments(
         &mut self,
         subset: &[u32],
         polls: &[u32],
-        place: usize,
+        index: usize,
         rank: &dyn Fn(u32) -> u32,
-        choices: &mut u32,
+        tries_left: &mut u32,
         limiter: &mut Limiter<'_>,
     ) -> Option<bool> {
-        let Some(&poll) = polls.get(place) else {
-            *choices = choices.checked_sub(1)?;
+        let Some(&poll) = polls.get(index) else {
+            *tries_left = tries_left.checked_sub(1)?;
             let decided = self.decide_for(subset, rank, limiter)?;
             return Some(matches!(decided, Decision::Order(_)));
         };
 
-        let puts = self
+        let inserts = self
             .value(poll)
             .map(|value| self.values[&value].inserts.clone());
-        for put in puts.unwrap_or_default() {
-            let mut before = polls[..place].iter();
-            let is_free = !before.any(|&other| self.took[other as usize] == put);
-            let began = self.intervals[put as usize].from();
+        for insert in inserts.unwrap_or_default() {
+            let mut before = polls[..index].iter();
+            let is_free = !before.any(|&other| self.took[other as usize] == insert);
+            let began = self.intervals[insert as usize].from();
             if is_free && began <= self.intervals[poll as usize].until() {
-                self.took[poll as usize] = put;
-                if self.try_assignments(subset, polls, place + 1, rank, choices, limiter)? {
+                self.took[poll as usize] = insert;
+                if self.try_assignments(subset, polls, index + 1, rank, tries_left, limiter)? {
                     return Some(true);
                 }
             }
@@ -272,10 +279,10 @@ impl<'a> FreeInserts<'a> {
     /// Guesses an assignment for `polls`, which are sorted by invocation. Each gets the insert that
     /// completed first, so that the values are in the queue for as short a time as possible.
     fn assign(mut self, polls: &[u32], took: &mut [u32]) {
-        for (place, &poll) in polls.iter().enumerate() {
+        for (index, &poll) in polls.iter().enumerate() {
             let insert = self
                 .take_first(poll)
-                .or_else(|| self.take_from_earlier(poll, &polls[..place], took));
+                .or_else(|| self.take_from_earlier(poll, &polls[..index], took));
             took[poll as usize] = insert.unwrap_or(NONE);
         }
     }
@@ -290,7 +297,8 @@ impl<'a> FreeInserts<'a> {
         Some(first.operation)
     }
 
-    /// Takes an insert for `poll` from one of the `earlier` polls, which gets a free one instead.
+    /// Helps a poll that ended before any free insert began. Takes an insert for it from one of the
+    /// `earlier` polls, which lasted longer and gets a free one instead.
     fn take_from_earlier(&mut self, poll: u32, earlier: &[u32], took: &mut [u32]) -> Option<u32> {
         for &other in earlier.iter().rev().take(SWAP_WINDOW) {
             let insert = took[other as usize];

@@ -23,7 +23,7 @@ use crate::verdict::Limit;
 
 /// The maximum number of guesses of the initial balances. Each costs a search, and twelve different
 /// transfers that overlap the first read can give this many.
-const STARTS_MAX: usize = 1 << 12;
+const GUESSES_MAX: usize = 1 << 12;
 
 /// The ages of snapshots that are tried in turn, in events. Most snapshots are recent, and older
 /// ones make the search wider. The last age allows any snapshot.
@@ -76,23 +76,25 @@ impl<'a> BankHistory<'a> {
     pub(super) fn check_order(&self, search: OrderSearch<'_>) -> Verdict<Witness> {
         let OrderSearch { freshness, budget } = search;
         let Timeline { ops, originals } = self.timeline();
-        let starts = if self.is_initial_declared {
+        let guesses = if self.is_initial_declared {
             vec![self.initial.values().copied().map(Money::from).collect()]
-        } else if let Some(first) = self.reads.first() {
-            self.initial_guesses(first, &ops, freshness)
+        } else if let Some(first_read) = self.reads.first() {
+            self.initial_guesses(first_read, &ops, freshness)
         } else {
             // Without declared balances or a read, any initial balances are possible.
             return Verdict::Valid;
         };
 
+        // A search reports its memory to `may_run`, which says whether it is still within the
+        // limits.
         let mut share = budget.share();
         let mut may_run = |bytes| share.resize(bytes);
         let mut first_stuck = None;
         // The history is valid if any guess of the initial balances has an order.
-        for start in &starts {
+        for initial in &guesses {
             let found = match freshness {
-                Freshness::Current => order::find(start, &ops, self.may_overdraw, &mut may_run),
-                Freshness::Snapshot => self.snapshot_order(start, &ops, &mut may_run),
+                Freshness::Current => order::find(initial, &ops, self.may_overdraw, &mut may_run),
+                Freshness::Snapshot => self.snapshot_order(initial, &ops, &mut may_run),
             };
             match found {
                 BankResult::Order => return Verdict::Valid,
@@ -102,12 +104,12 @@ impl<'a> BankHistory<'a> {
         }
 
         // The right guess may be among those that were left out.
-        if starts.len() >= STARTS_MAX {
+        if guesses.len() >= GUESSES_MAX {
             return Verdict::unknown("too many transfers overlap the first read");
         }
         Verdict::Invalid(match first_stuck {
             Some(stuck) => order_witness(&originals, &stuck),
-            None => self.no_start_witness(),
+            None => self.no_guess_witness(),
         })
     }
 
@@ -152,7 +154,7 @@ impl<'a> BankHistory<'a> {
     }
 
     /// The witness for a history in which every guess of the initial balances has a negative one.
-    fn no_start_witness(&self) -> Witness {
+    fn no_guess_witness(&self) -> Witness {
         let why = "whatever the accounts held at first, the transfers before the first read \
                    overdrew one";
         let first = self.reads.first().map(|read| read.operation);
@@ -163,66 +165,71 @@ impl<'a> BankHistory<'a> {
         )
     }
 
-    /// The initial balances that can lead to the first read that completed, the likeliest first.
+    /// Returns the initial balances that can lead to `first`, the read that completed before all
+    /// others. The likeliest guess comes first.
     fn initial_guesses(
         &self,
         first: &BankRead<'_>,
-        all: &[TimedOp],
+        ops: &[TimedOp],
         freshness: Freshness,
     ) -> Vec<Vec<Money>> {
+        // The factors for `Transfer::apply`.
+        const APPLY: Money = 1;
+        const UNDO: Money = -1;
+
         // Most likely, the read saw exactly the transfers that had completed when it began. Undo
-        // those.
-        let mut start = self.balances_of(first);
-        let first = first.operation;
-        let mut others = Vec::new();
-        for operation in all {
+        // those. For each transfer about which that may be wrong, note the correction.
+        let mut likeliest = self.balances_of(first);
+        let read = first.operation;
+        let mut corrections = Vec::new();
+        for operation in ops {
             let BankKind::Transfer(transfer) = operation.kind else {
                 continue;
             };
-            let is_over = operation.completed.is_some_and(|at| at < first.invoked);
-            if is_over {
-                transfer.apply(&mut start, -1);
-            }
-            // An old snapshot may lack a completed transfer, and any read may include an
-            // overlapping one.
-            if is_over && freshness == Freshness::Snapshot {
-                others.push((transfer, 1));
-            } else if !is_over && Some(operation.invoked) < first.completed {
-                others.push((transfer, -1));
+            let precedes_read = operation.completed.is_some_and(|at| at < read.invoked);
+            if precedes_read {
+                transfer.apply(&mut likeliest, UNDO);
+                // An old snapshot may lack this transfer, which then should not have been undone.
+                if freshness == Freshness::Snapshot {
+                    corrections.push((transfer, APPLY));
+                }
+            } else if Some(operation.invoked) < read.completed {
+                // The transfer overlaps the read, which may have seen it.
+                corrections.push((transfer, UNDO));
             }
         }
 
-        // Each transfer for which the first guess may be wrong doubles the number of guesses.
-        let mut starts = vec![start];
-        let mut seen: FxHashSet<Vec<Money>> = starts.iter().cloned().collect();
-        for (transfer, times) in others {
-            for place in 0..starts.len() {
-                let mut start = starts[place].clone();
-                transfer.apply(&mut start, times);
-                if starts.len() < STARTS_MAX && seen.insert(start.clone()) {
-                    starts.push(start);
+        // Each correction may be needed or not, so it doubles the number of guesses.
+        let mut guesses = vec![likeliest];
+        let mut distinct: FxHashSet<Vec<Money>> = guesses.iter().cloned().collect();
+        for (transfer, factor) in corrections {
+            for index in 0..guesses.len() {
+                let mut guess = guesses[index].clone();
+                transfer.apply(&mut guess, factor);
+                if guesses.len() < GUESSES_MAX && distinct.insert(guess.clone()) {
+                    guesses.push(guess);
                 }
             }
         }
 
         // Drop the guesses with a negative balance. A full list stays full, so that the caller sees
         // that it was cut.
-        if !self.may_overdraw && starts.len() < STARTS_MAX {
-            starts.retain(|start| start.iter().all(|balance| *balance >= 0));
+        if !self.may_overdraw && guesses.len() < GUESSES_MAX {
+            guesses.retain(|initial| initial.iter().all(|balance| *balance >= 0));
         }
-        starts
+        guesses
     }
 
     /// Searches for an order of transfers in which each read returns the balances of some moment
     /// before it ended.
     fn snapshot_order(
         &self,
-        start: &[Money],
-        all: &[TimedOp],
+        initial: &[Money],
+        ops: &[TimedOp],
         may_run: &mut MayRun<'_>,
     ) -> BankResult {
         let may_overdraw = self.may_overdraw;
-        let mut found = order::find(start, all, may_overdraw, may_run);
+        let mut found = order::find(initial, ops, may_overdraw, may_run);
         // Allow ever older snapshots, as long as the search finds no order.
         for age in AGES {
             let BankResult::None(StuckAt { op: stuck, .. }) = found else {
@@ -230,15 +237,16 @@ impl<'a> BankHistory<'a> {
             };
 
             // A read of balances that never existed is refuted faster without the other reads.
-            // `true` allows overdrafts, which makes the search cheaper. It only adds orders, so a
-            // refutation still holds.
-            if matches!(all[stuck].kind, BankKind::Read(_)) {
-                let alone = with_old_reads(start, all, OldReads::Only(stuck), true, may_run);
+            // Allowing overdrafts makes that search cheaper still. Both only add orders, so a
+            // refutation holds for the whole history.
+            if matches!(ops[stuck].kind, BankKind::Read(_)) {
+                let (reads, allows_overdrafts) = (OldReads::Only(stuck), true);
+                let alone = with_old_reads(initial, ops, reads, allows_overdrafts, may_run);
                 if matches!(alone, BankResult::None(_)) {
                     return alone;
                 }
             }
-            found = with_old_reads(start, all, OldReads::All { age }, may_overdraw, may_run);
+            found = with_old_reads(initial, ops, OldReads::All { age }, may_overdraw, may_run);
         }
         found
     }
@@ -255,13 +263,13 @@ enum OldReads {
 
 /// Searches for an order after moving the invocations of reads back in time.
 fn with_old_reads(
-    start: &[Money],
-    all: &[TimedOp],
+    initial: &[Money],
+    ops: &[TimedOp],
     reads: OldReads,
     may_overdraw: bool,
     may_run: &mut MayRun<'_>,
 ) -> BankResult {
-    let older = |(place, operation): (usize, &TimedOp)| {
+    let backdate = |(place, operation): (usize, &TimedOp)| {
         let age = match (&operation.kind, reads) {
             (BankKind::Transfer(_), _) => 0,
             (BankKind::Read(_), OldReads::All { age }) => age,
@@ -272,12 +280,13 @@ fn with_old_reads(
         operation.invoked = operation.invoked.saturating_sub(age);
         Some((place, operation))
     };
-    let mut older: Vec<(usize, TimedOp)> = all.iter().enumerate().filter_map(older).collect();
-    sort_by_u64(&mut older, |(_, operation)| operation.invoked);
-    let (places, older): (Vec<usize>, Vec<TimedOp>) = older.into_iter().unzip();
+    let mut placed: Vec<(usize, TimedOp)> = ops.iter().enumerate().filter_map(backdate).collect();
+    sort_by_u64(&mut placed, |(_, operation)| operation.invoked);
+    let (places, backdated): (Vec<usize>, Vec<TimedOp>) = placed.into_iter().unzip();
 
-    match order::find(start, &older, may_overdraw, may_run) {
-        // Translate the position back into `all`.
+    match order::find(initial, &backdated, may_overdraw, may_run) {
+        // Translate the position back into `ops`. A snapshot may miss a completed transfer, so
+        // blame no such transfer.
         BankResult::None(stuck) => BankResult::None(StuckAt {
             op: places[stuck.op],
             missing: None,
@@ -288,15 +297,15 @@ fn with_old_reads(
 
 /// Returns the witness for the read or the transfer that no order gets past.
 fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
-    let last = operations[stuck.op];
+    let stuck_op = operations[stuck.op];
     let missing = stuck.missing.map(|place| operations[place]);
-    let transfer = &missing.unwrap_or(last).argument;
+    let transfer = &missing.unwrap_or(stuck_op).argument;
     let (anomaly, why) = match missing {
         Some(_) => (
             BankAnomaly::MissingTransfer,
             format!("a read missed the transfer {transfer}, which had completed before it began"),
         ),
-        None if last.f == TRANSFER => (
+        None if stuck_op.f == TRANSFER => (
             BankAnomaly::NegativeValue,
             format!(
                 "the transfer {transfer} succeeded, but no order leaves enough money in the account"
@@ -307,5 +316,5 @@ fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
             "no order of the transfers explains the balances that a read found".to_owned(),
         ),
     };
-    Witness::new(anomaly, why, std::iter::once(last).chain(missing))
+    Witness::new(anomaly, why, std::iter::once(stuck_op).chain(missing))
 }

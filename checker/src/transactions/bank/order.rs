@@ -6,13 +6,16 @@
 //! later. A read of 5 and 15 is refuted, because no set of these transfers moves 5.
 //!
 //! Balances reveal which transfers took effect, except for the few that cancel out. So the search
-//! goes from read to read. It decides nothing until an operation completes that has no place in the
-//! order yet. Then it chooses the next read, and the open transfers that lead to that read
-//! (`subsets`). Transfers commute, so their order between two reads does not matter, and those that
-//! cancel out are left for later.
+//! goes from read to read. It walks through the invocations and completions, the *events*. An
+//! operation *waits* from its invocation until the search *places* it in the order. Nothing is
+//! decided until a waiting operation completes, and so is *due*. Then the search makes a *move*: it
+//! places the next read, with a set of open transfers that leads to its balances (`subsets`).
+//! Transfers commute, so their order between two reads does not matter, and those that cancel out
+//! are left for later.
 //!
-//! Transfers with the same accounts and amount are of one *class*. Within a class, the search takes
-//! the transfer that completes first.
+//! Transfers with the same accounts and amount are of one *class*. Once they have begun, they
+//! differ only in their deadlines. So within a class, the search always places the transfer that
+//! completes first.
 //!
 //! Two things can make the search slow. For each, it first leaves out the unlikely moves, and adds
 //! them only where it gets stuck. A refutation counts only if nothing was left out.
@@ -32,13 +35,23 @@
 //! *strategy* says which of these extra moves are tried. `find` runs up to four searches, each with
 //! its own efforts:
 //!
-//! 1. `Likely` places an extra transfer only if it pays for one that is due, or lacks money later.
-//!    Where it is stuck, it also tries all open transfers, within a narrow *window* of events.
+//! 1. `Likely` places an extra transfer only if it brings the money for the one that is due, or if
+//!    the search has found that it would lack money later. Where it is stuck, it also tries all
+//!    open transfers, within a narrow *window* of events.
 //! 2. `Overdrafts` needs no extra moves. If even this finds no order, the history is refuted.
 //! 3. `Likely` again, with a wider window.
 //! 4. `All` tries every extra transfer everywhere.
 //!
 //! The cost grows with the number of transfers that are open at a time, exponentially at worst.
+//!
+//! # The parts of this file
+//!
+//! 1. `find` tries the strategies, and `search_with` runs a `BankSearch` for one of them.
+//! 2. `BankEvents` is the prepared input. A `BankState` is a point of the search, and a `BankFrame`
+//!    adds the moves that are left to try from there.
+//! 3. `BankSearch::run` is the depth-first loop. It calls `raise_effort` and `widen_window` where
+//!    it is stuck, `list_choices` to generate moves, and `apply_move` to make one.
+//! 4. `stuck_at` picks the operations to report after a refutation.
 
 mod subsets;
 
@@ -169,13 +182,13 @@ fn search_with(
     may_run: &mut MayRun<'_>,
 ) -> BankResult {
     let mut search = BankSearch::new(bank, initial, LEAST_EFFORT, strategy);
-    let mut progress = search.run(may_run);
-    if matches!(progress, BankStatus::Stalled) && search.has_skipped {
+    let mut status = search.run(may_run);
+    if matches!(status, BankStatus::Stalled) && search.has_skipped {
         search = BankSearch::new(bank, initial, FULL_EFFORT, strategy);
-        progress = search.run(may_run);
+        status = search.run(may_run);
     }
 
-    match progress {
+    match status {
         BankStatus::Explained => BankResult::Order,
         BankStatus::Refuted => BankResult::None(search.stuck_at(may_run)),
         BankStatus::Stalled | BankStatus::Ended => BankResult::Ended,
@@ -220,7 +233,8 @@ impl Effort {
 /// The number of consecutive events that share an effort.
 const REGION: u32 = 256;
 
-/// The number of steps without progress after which the effort is raised.
+/// The number of steps without progress after which the effort is raised. *Progress* means that
+/// some order gets to a later event than all others.
 const IDLE_MAX: u32 = 1 << 17;
 
 /// The number of steps without progress after which `Strategy::Likely` widens its window.
@@ -236,7 +250,9 @@ const FIRST_WINDOW: u32 = 32;
 
 /// The reason why one run of the search stopped.
 enum BankStatus {
+    /// An order has placed every completed operation.
     Explained,
+    /// All moves were tried in vain. `Strategy::Likely` never ends like this, but stalls instead.
     Refuted,
     /// The search is stuck, and can neither raise its effort nor widen its window.
     Stalled,
@@ -262,6 +278,8 @@ const NO_CLASS: usize = usize::MAX;
 /// The invocation of an operation, or its completion if `ends` is true.
 #[derive(Clone, Copy)]
 struct BankEvent {
+    /// The event's index in the history. In contrast, `BankState::at` is a position in
+    /// `BankEvents::events`.
     at: u64,
     operation: u32,
     ends: bool,
@@ -277,19 +295,21 @@ impl<'a> BankEvents<'a> {
             unknown: Vec::new(),
         };
 
-        let mut numbers: FxHashMap<Transfer, usize> = FxHashMap::default();
+        let mut class_numbers: FxHashMap<Transfer, usize> = FxHashMap::default();
         for (number, operation) in (0..).zip(operations) {
             let class = match operation.kind {
                 BankKind::Read(_) => NO_CLASS,
-                BankKind::Transfer(transfer) => *numbers.entry(transfer).or_insert_with(|| {
-                    bank.classes.push(transfer);
-                    bank.unknown.push(Vec::new());
-                    bank.classes.len() - 1
-                }),
+                BankKind::Transfer(transfer) => {
+                    *class_numbers.entry(transfer).or_insert_with(|| {
+                        bank.classes.push(transfer);
+                        bank.unknown.push(Vec::new());
+                        bank.classes.len() - 1
+                    })
+                }
             };
             bank.class_of.push(class);
 
-            // Only operations that completed have events, because the others need no place.
+            // Only operations that completed have events, because the others are never due.
             let event = |at, ends| BankEvent {
                 at,
                 operation: number,
@@ -328,9 +348,10 @@ impl<'a> BankEvents<'a> {
 struct BankState {
     /// The next event that is not accounted for.
     at: u32,
-    /// The operations that are open at that event and have no place yet.
+    /// The operations that are open at that event, and are not placed yet.
     waiting: Vec<u32>,
-    /// The transfers of unknown outcome that took effect.
+    /// The transfers of unknown outcome that are placed, as a count for each class. The counts are
+    /// stored in `BankSearch::used_sets`.
     used: UsedSet,
 }
 
@@ -362,7 +383,7 @@ enum NextChoices {
     /// Moves with at least one transfer of unknown outcome.
     Unknown,
     /// The extra moves that avoid overdrafts: transfers that no read asks for yet.
-    Single,
+    Extra,
     Nothing,
 }
 
@@ -405,16 +426,19 @@ fn vec_bytes<T>(list: &Vec<T>) -> usize {
 /// A depth-first search for an order, with one strategy.
 struct BankSearch<'a> {
     bank: &'a BankEvents<'a>,
+    /// The balances before the first transfer.
     initial: &'a [Money],
     strategy: Strategy,
     /// For each region of `REGION` events, a position in [`EFFORTS`].
     efforts: Vec<usize>,
     /// The number of steps since an order last got further than all others.
-    idle: u32,
+    steps_without_progress: u32,
     /// True if a limit of the effort left moves out.
     has_skipped: bool,
     used_sets: UsedSets,
+    /// The states that were entered since the last `rewind_to`.
     visited: FxHashSet<BankState>,
+    /// The stack of the depth-first search. The last frame is the current one.
     frames: Vec<BankFrame>,
     /// The bytes that the states in `visited` have on the heap.
     visited_heap: usize,
@@ -426,7 +450,7 @@ struct BankSearch<'a> {
     /// The classes of transfers that lacked money since the search last got further. They may have
     /// to come earlier, while their account still had it.
     unfunded: Vec<usize>,
-    /// The window of events in which all open transfers are tried.
+    /// The window of events in which `Strategy::Likely` tries all open transfers.
     window: Range<u32>,
 }
 
@@ -440,7 +464,7 @@ impl<'a> BankSearch<'a> {
         let mut search = BankSearch {
             bank,
             efforts: vec![effort; bank.events.len() / REGION as usize + 1],
-            idle: 0,
+            steps_without_progress: 0,
             has_skipped: false,
             used_sets: UsedSets::new(bank.classes.len()),
             visited: FxHashSet::default(),
@@ -472,9 +496,9 @@ impl<'a> BankSearch<'a> {
                 return BankStatus::Ended;
             }
 
-            self.idle += 1;
+            self.steps_without_progress += 1;
             if let Strategy::Likely(widest) = self.strategy
-                && self.has_stalled(widest)
+                && self.needs_wider_window(widest)
             {
                 let was_widened = self.widen_window(widest);
                 if !was_widened {
@@ -516,7 +540,9 @@ impl<'a> BankSearch<'a> {
         let here = self.frames.last().map(|frame| frame.state.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
         // More effort only helps if a limit left moves out.
-        self.has_skipped && !has_full_effort && (self.idle > IDLE_MAX || is_far_behind)
+        self.has_skipped
+            && !has_full_effort
+            && (self.steps_without_progress > IDLE_MAX || is_far_behind)
     }
 
     /// Raises the effort around the furthest event. Returns false if only the full effort is left.
@@ -529,20 +555,20 @@ impl<'a> BankSearch<'a> {
             return false;
         }
         efforts.iter_mut().for_each(|effort| *effort += 1);
-        self.backtrack(first * REGION);
+        self.rewind_to(first * REGION);
         true
     }
 
     /// Returns true if `Strategy::Likely` has run out of moves, or has made no progress for too
     /// long.
-    fn has_stalled(&self, widest: u32) -> bool {
+    fn needs_wider_window(&self, widest: u32) -> bool {
         let is_in_window = self.window.contains(&self.furthest.at);
         let extra = if is_in_window {
             STEPS_PER_WINDOW_EVENT * widest
         } else {
             0
         };
-        self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
+        self.frames.is_empty() || self.steps_without_progress > LIKELY_IDLE_MAX + extra
     }
 
     /// Tries all open transfers in a wider window before the furthest event. Returns false if the
@@ -560,12 +586,12 @@ impl<'a> BankSearch<'a> {
             FIRST_WINDOW
         };
         self.window = at.saturating_sub(events)..at + 1;
-        self.backtrack(self.window.start);
+        self.rewind_to(self.window.start);
         events <= widest
     }
 
-    /// Restarts from the last frame at or before an event.
-    fn backtrack(&mut self, event: u32) {
+    /// Drops the frames after an event, and lets the last remaining one generate its moves again.
+    fn rewind_to(&mut self, event: u32) {
         while self.frames.len() > 1
             && let Some(frame) = self.frames.last()
             && frame.state.at > event
@@ -575,7 +601,7 @@ impl<'a> BankSearch<'a> {
         // With a higher effort or a wider window, visited states may have new moves.
         self.visited.clear();
         self.visited_heap = 0;
-        self.idle = 0;
+        self.steps_without_progress = 0;
         match self.frames.last_mut() {
             Some(frame) => {
                 frame.next = NextChoices::Known;
@@ -601,16 +627,16 @@ impl<'a> BankSearch<'a> {
     fn apply_move(&mut self, mut state: BankState, mut balances: Vec<Money>, choice: &BankMove) {
         for &class in &choice.transfers {
             self.bank.classes[class].apply(&mut balances, 1);
-            let completes = |&place: &usize| {
-                let operation = state.waiting[place];
+            let completes = |&index: &usize| {
+                let operation = state.waiting[index];
                 self.bank.operations[operation as usize].completed
             };
             // Use the waiting transfer of this class that completes first. If none waits, use one
             // of unknown outcome.
-            let equal = (0..state.waiting.len())
-                .filter(|&place| self.bank.class_of[state.waiting[place] as usize] == class);
-            match equal.min_by_key(completes) {
-                Some(place) => drop(state.waiting.remove(place)),
+            let of_class = (0..state.waiting.len())
+                .filter(|&index| self.bank.class_of[state.waiting[index] as usize] == class);
+            match of_class.min_by_key(completes) {
+                Some(index) => drop(state.waiting.remove(index)),
                 None => state.used = self.used_sets.add(state.used, class as u32),
             }
         }
@@ -622,15 +648,18 @@ impl<'a> BankSearch<'a> {
     fn enter(&mut self, mut state: BankState, balances: Vec<Money>) {
         let bank = self.bank;
         // A read that returned the current balances can be placed at once.
-        let finds = |operation: u32| bank.balances_read(operation) == Some(&balances);
-        state.waiting.retain(|&operation| !finds(operation));
+        let reads_these_balances =
+            |operation: u32| bank.balances_read(operation) == Some(&balances);
+        state
+            .waiting
+            .retain(|&operation| !reads_these_balances(operation));
         while let Some(event) = bank.events.get(state.at as usize) {
-            // An operation that completes without a place forces a decision.
-            let is_waiting = event.ends && state.waiting.contains(&event.operation);
-            if is_waiting {
+            // An operation that completes before it is placed forces a decision.
+            let is_due = event.ends && state.waiting.contains(&event.operation);
+            if is_due {
                 break;
             }
-            if !event.ends && !finds(event.operation) {
+            if !event.ends && !reads_these_balances(event.operation) {
                 state.waiting.push(event.operation);
             }
             state.at += 1;
@@ -639,7 +668,7 @@ impl<'a> BankSearch<'a> {
         if state.at > self.furthest.at {
             self.furthest = state.clone();
             self.furthest_balances = balances.clone();
-            self.idle = 0;
+            self.steps_without_progress = 0;
             self.unfunded.clear();
         }
 
@@ -674,11 +703,11 @@ impl<'a> BankSearch<'a> {
             NextChoices::Unknown => {
                 frame.next = match self.strategy {
                     Strategy::Overdrafts => NextChoices::Nothing,
-                    Strategy::Likely(_) | Strategy::All => NextChoices::Single,
+                    Strategy::Likely(_) | Strategy::All => NextChoices::Extra,
                 };
                 self.list_moves(&mut frame, Outcomes::Any, bytes, may_run)
             }
-            NextChoices::Single => {
+            NextChoices::Extra => {
                 frame.next = NextChoices::Nothing;
                 frame.choices = self.single_moves(&frame);
                 self.add_cancelling_moves(&mut frame, &mut |more| may_run(bytes + more));
@@ -691,8 +720,8 @@ impl<'a> BankSearch<'a> {
         listing
     }
 
-    /// Lists the moves that lead to a waiting read, or that place the transfer which completes at
-    /// the frame's event.
+    /// Lists the moves that lead to a waiting read, or that place the transfer which is due.
+    /// `bytes` is the size of the search so far, for `may_run`.
     fn list_moves(
         &mut self,
         frame: &mut BankFrame,
@@ -702,10 +731,10 @@ impl<'a> BankSearch<'a> {
     ) -> Listing {
         let due = self.bank.events[frame.state.at as usize].operation;
         let due_class = self.bank.transfer_class(due);
-        // `due` is the operation that completes at this event. If it is a transfer, list only the
-        // reads that come before it, and so leave its class out of the available transfers. That
-        // loses no order. If the next read includes the transfer, the move below places the
-        // transfer by itself, and the read can follow in a later move.
+        // If the due operation is a transfer, list only the reads that come before it, and so leave
+        // its class out of the available transfers. That loses no order. If the next read includes
+        // the transfer, the move below places the transfer by itself, and the read can follow in a
+        // later move.
         let available = Available::new(
             self.bank,
             &frame.state,
@@ -759,7 +788,8 @@ impl<'a> BankSearch<'a> {
             .filter(is_read)
             .collect();
         if effort.is_some_and(|effort| effort.steps < u32::MAX) && reads.len() > 1 {
-            // The read that completes first is the likeliest to be next.
+            // An effort with a limit on steps tries only one read. The read that completes first is
+            // the likeliest to be next.
             let completes = |read: &u32| self.bank.operations[*read as usize].completed;
             reads = Vec::from_iter(reads.into_iter().min_by_key(completes));
             self.has_skipped = true;
@@ -767,11 +797,11 @@ impl<'a> BankSearch<'a> {
 
         let mut moves = Vec::new();
         for read in reads {
-            let Some(found) = self.bank.balances_read(read) else {
+            let Some(returned) = self.bank.balances_read(read) else {
                 continue;
             };
             let mut subsets = SubsetSearch::new(self.bank, available, effort);
-            subsets.find(difference(found, &frame.balances), &mut |more| {
+            subsets.find(difference(returned, &frame.balances), &mut |more| {
                 may_run(bytes + more)
             });
             if subsets.is_ended {
@@ -781,16 +811,19 @@ impl<'a> BankSearch<'a> {
             self.has_skipped |= subsets.has_skipped;
             // A step of the subset search is much cheaper than a step of this search, so it counts
             // for 1/64.
-            self.idle += subsets.steps >> 6;
+            self.steps_without_progress += subsets.steps >> 6;
             bytes += subsets.bytes();
-            let found = subsets.found.into_iter();
-            moves.extend(found.map(|transfers| BankMove::new(transfers, Some(read))));
+            let sets = subsets.found.into_iter();
+            moves.extend(sets.map(|transfers| BankMove::new(transfers, Some(read))));
         }
         Some(moves)
     }
 
     /// Keeps the moves whose transfers are all *covered*, which means that they overdraw no
-    /// account. Notes the transfers that lacked money.
+    /// account. Notes the transfers that lacked money in `unfunded`.
+    ///
+    /// `order_covered` may give up, and so drop a possible move. That cannot cause a false
+    /// refutation: `Strategy::All` also tries each transfer as a move of its own.
     fn retain_covered(&mut self, moves: &mut Vec<BankMove>, balances: &[Money]) {
         let classes = &self.bank.classes;
         moves.retain_mut(|choice| {
@@ -812,8 +845,8 @@ impl<'a> BankSearch<'a> {
     fn single_moves(&self, frame: &BankFrame) -> Vec<BankMove> {
         let classes = &self.bank.classes;
         let due = self.bank.events[frame.state.at as usize].operation;
-        let due = self.bank.transfer_class(due).map(|class| classes[class]);
-        let unpaid = due.filter(|due| !due.is_covered(&frame.balances));
+        let due_transfer = self.bank.transfer_class(due).map(|class| classes[class]);
+        let unpaid = due_transfer.filter(|it| !it.is_covered(&frame.balances));
         let is_in_window = self.window.contains(&frame.state.at);
 
         let available = Available::new(
@@ -823,8 +856,8 @@ impl<'a> BankSearch<'a> {
             None,
             Outcomes::Any,
         );
-        let mut single = available.classes;
-        single.retain(|&Supply { class, open, .. }| {
+        let mut supplies = available.classes;
+        supplies.retain(|&Supply { class, open, .. }| {
             let pays = unpaid.is_some_and(|unpaid| unpaid.from == classes[class].to);
             // `open` counts the waiting transfers of this class that will succeed.
             let is_tried = self.strategy == Strategy::All || (is_in_window && open > 0);
@@ -833,8 +866,8 @@ impl<'a> BankSearch<'a> {
         });
 
         // The last choice is tried first: a transfer that is known to have taken effect.
-        single.sort_by_key(|supply| supply.open > 0);
-        single
+        supplies.sort_by_key(|supply| supply.open > 0);
+        supplies
             .iter()
             .map(|supply| BankMove::new(vec![supply.class], None))
             .collect()
@@ -890,9 +923,9 @@ impl<'a> BankSearch<'a> {
     fn find_missing(&self, read: u32, may_run: &mut MayRun<'_>) -> Option<usize> {
         let found = self.bank.balances_read(read)?;
         let began = self.bank.operations[read as usize].invoked;
-        let had_completed = |place: &usize| {
-            let completed = self.bank.operations[*place].completed;
-            self.bank.class_of[*place] != NO_CLASS && completed.is_some_and(|at| at < began)
+        let is_earlier_transfer = |operation: &usize| {
+            let completed = self.bank.operations[*operation].completed;
+            self.bank.class_of[*operation] != NO_CLASS && completed.is_some_and(|at| at < began)
         };
 
         let available = Available::new(
@@ -903,11 +936,11 @@ impl<'a> BankSearch<'a> {
             Outcomes::Known,
         );
         let bytes = self.bytes();
-        let mut earlier = (0..read as usize).rev().filter(had_completed);
-        earlier.find(|&place| {
+        let mut earlier = (0..read as usize).rev().filter(is_earlier_transfer);
+        earlier.find(|&transfer| {
             // Undo this transfer, and see whether the open transfers then explain the read.
             let mut wanted = difference(found, &self.furthest_balances);
-            self.bank.classes[self.bank.class_of[place]].apply(&mut wanted, 1);
+            self.bank.classes[self.bank.class_of[transfer]].apply(&mut wanted, 1);
             let mut subsets = SubsetSearch::new(self.bank, &available, None);
             subsets.find(wanted, &mut |more| may_run(bytes + more));
             !subsets.found.is_empty()
@@ -916,7 +949,7 @@ impl<'a> BankSearch<'a> {
 }
 
 /// Reorders `transfers` so that no account is overdrawn. Returns false if it finds no such order
-/// within `STEPS_MAX` steps.
+/// within `STEPS_MAX` steps. Tries each transfer as the first, and recurses on the rest.
 fn order_covered(
     classes: &[Transfer],
     balances: &[Money],
@@ -924,17 +957,17 @@ fn order_covered(
     steps: &mut u32,
 ) -> bool {
     const STEPS_MAX: u32 = 1000;
-    for place in 0..transfers.len() {
-        let transfer = classes[transfers[place]];
+    for index in 0..transfers.len() {
+        let transfer = classes[transfers[index]];
         *steps += 1;
         if transfer.is_covered(balances) && *steps < STEPS_MAX {
             let mut left = balances.to_vec();
             transfer.apply(&mut left, 1);
-            transfers.swap(0, place);
+            transfers.swap(0, index);
             if order_covered(classes, &left, &mut transfers[1..], steps) {
                 return true;
             }
-            transfers.swap(0, place);
+            transfers.swap(0, index);
         }
     }
     transfers.is_empty()

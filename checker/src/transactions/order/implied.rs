@@ -2,29 +2,46 @@
 //! module must choose an order for the writes to each register, and hands these choices to a SAT
 //! solver. This file runs first, and makes the choices that are forced.
 //!
-//! Take a read, the write that it returned, and another write of the key. If the other write
-//! precedes the read, it also precedes the returned write. If it follows the returned write, it
-//! also follows the read. For example, T1 and then T2 write x in one session, and T3 reads the x of
-//! T1. Then T3 precedes T2.
+//! # The rules
+//!
+//! An edge A → B says that A precedes B. Let R read the version of a key that W wrote, and let V be
+//! another writer of that key. V cannot come between W and R, which gives the first two rules:
+//!
+//! | method of `KeyIndex` | known path | inferred edge |
+//! |---|---|---|
+//! | `infer_ww` | V precedes R | V → W |
+//! | `infer_rw` | W precedes V | R → V |
+//! | `infer_disjoint` | V begins before W ends | V ends before W begins |
+//!
+//! The third rule is only for snapshot isolation, which forbids two writers of a key to overlap.
 //!
 //! Each new edge can imply others, so inference repeats until nothing new follows. This settles
 //! nearly every choice in the histories of a real store (like the pruning of PolySI: Huang et al.
-//! 2023, §4.3).
+//! 2023, §4.3). If the edges close a cycle, no order exists. Missing an edge only costs time,
+//! because the solver then makes that choice. So this file may skip transactions, and may stop when
+//! its budget of time or memory (`may_run`) runs out.
+//!
+//! # The graph
 //!
 //! The input is a *polygraph*: the dependency graph, with the reads and writes that an order must
-//! also explain. Its first vertices are the transactions; the others are junctions, which only
-//! bundle edges. With snapshots, each transaction is two vertices: a first half that reads, and a
-//! second that writes.
+//! also explain. Its vertices are numbers, and the transactions have the lowest. The others are
+//! *junctions*, which bundle edges: many vertices can precede many others through one junction.
 //!
-//! The rules must know quickly whether one transaction precedes another. There are three layers:
+//! At a level with snapshots, each transaction is two vertices: a first half that reads, and a
+//! second that writes. Each half then counts as a transaction, so a `txn` is always a vertex.
+//!
+//! # Finding the known paths
+//!
+//! The rules must know quickly whether one transaction precedes another. That takes three steps:
 //!
 //! 1. `ChainCover` splits the transactions into a few *chains*, in which each precedes the next.
-//! 2. `ChainClocks` gives each vertex a vector clock, with one count for each chain.
+//! 2. `ChainClocks` gives each vertex a vector clock, with one count for each chain. If T has the
+//!    count 3 for some chain, then the positions 0, 1 and 2 of that chain precede T, or are T.
 //! 3. `KeyIndex` applies the rules at each vertex whose clock has grown. The new edges advance the
 //!    clocks, and steps 2 and 3 repeat. Each repetition is a *pass*.
 //!
-//! The number of chains is limited, so some transactions may be in none. The new edges then allow a
-//! better cover, and all begins again at step 1.
+//! The number of chains is limited, so some transactions may be in none, and no clock counts them.
+//! New edges allow longer chains, so `ImpliedEdges::infer` then begins again at step 1.
 
 use std::ops::Range;
 
@@ -40,7 +57,8 @@ use crate::linearizability::limiter::MayRun;
 /// The placeholder for a missing vertex, edge or write.
 const NONE: u32 = u32::MAX;
 
-/// The maximum number of chains. Each vertex has two clocks with an entry for each.
+/// The maximum number of chains. This bounds the memory: `ChainClocks` keeps two numbers for each
+/// vertex and chain.
 const CHAINS_MAX: usize = 64;
 
 /// The number of vertices between two checks of the budget.
@@ -48,11 +66,12 @@ const VERTICES_AT_ONCE: usize = 1 << 12;
 
 /// Edges that follow from a polygraph's reads.
 pub(super) struct ImpliedEdges {
-    links: Digraph<()>,
-    /// The number of edges in `links` that the polygraph already had. They come first.
-    given: usize,
-    /// The reason for each inferred edge.
-    reasons: Vec<EdgeCause>,
+    /// The polygraph's own edges, followed by the inferred ones. Edges are numbered in that order.
+    known: Digraph<()>,
+    /// The number of the polygraph's own edges.
+    given_edges: usize,
+    /// The cause of each inferred edge. That of the edge `given_edges + i` has the index `i`.
+    causes: Vec<EdgeCause>,
 }
 
 /// The first and the last vertex of an edge or a path.
@@ -62,14 +81,15 @@ struct Ends {
     to: u32,
 }
 
-/// An edge that follows from a path, and from a read if `reader` is not [`NONE`].
+/// One application of a rule: the inferred edge, the known path, and the rule's reader R. The third
+/// rule involves no read, so its `reader` is [`NONE`].
 struct Inference {
     edge: Ends,
     path: Ends,
     reader: u32,
 }
 
-/// The reason why an edge was inferred.
+/// The facts from which an edge was inferred. A counterexample must include them.
 #[derive(Clone, Copy)]
 struct EdgeCause {
     /// The ends of the path that implies the edge.
@@ -83,25 +103,27 @@ struct EdgeCause {
 impl ImpliedEdges {
     /// Infers edges while there is time. Also returns the vertices of a cycle, if they close one.
     pub(super) fn infer(poly: &Polygraph, may_run: &mut MayRun<'_>) -> (Self, Option<Vec<u32>>) {
-        let mut links = Digraph::new(poly.graph.vertices() as usize);
+        let mut known = Digraph::new(poly.graph.vertices() as usize);
         for edge in &poly.graph.edges {
-            links.add(edge.from, edge.to, ());
+            known.add(edge.from, edge.to, ());
         }
         let mut implied = ImpliedEdges {
-            given: links.edges.len(),
-            links,
-            reasons: Vec::new(),
+            given_edges: known.edges.len(),
+            known,
+            causes: Vec::new(),
         };
-        let mut seen_edges = FxHashSet::default();
+        let mut inferred_edges = FxHashSet::default();
+        // The graph with the edges that the earlier covers have revealed. `None` for the first
+        // cover.
         let mut graph = None;
         loop {
-            let edges_before = implied.links.edges.len();
+            let edges_before = implied.known.edges.len();
             let chains = ChainCover::new(graph.as_ref().unwrap_or(&poly.graph));
-            if let Err(cycle) = implied.propagate(poly, &chains, &mut seen_edges, may_run) {
+            if let Err(cycle) = implied.propagate(poly, &chains, &mut inferred_edges, may_run) {
                 return (implied, Some(cycle));
             }
             // A new cover helps only if this one left transactions out, and there are new edges.
-            let has_new_edges = implied.links.edges.len() != edges_before;
+            let has_new_edges = implied.known.edges.len() != edges_before;
             if chains.covers_all || !has_new_edges || !may_run(implied.bytes()) {
                 return (implied, None);
             }
@@ -109,19 +131,20 @@ impl ImpliedEdges {
         }
     }
 
-    /// Adds all edges that these chains reveal. The error has the vertices of a cycle.
+    /// Makes passes until these chains reveal no further edge, or the budget runs out. The error
+    /// has the vertices of a cycle. `inferred_edges` keeps an edge from being added twice.
     fn propagate(
         &mut self,
         poly: &Polygraph,
         chains: &ChainCover,
-        seen_edges: &mut FxHashSet<Ends>,
+        inferred_edges: &mut FxHashSet<Ends>,
         may_run: &mut MayRun<'_>,
     ) -> Result<(), Vec<u32>> {
         let keys = KeyIndex::new(poly, chains);
         let mut clocks = ChainClocks::new(chains, poly.graph.vertices());
         loop {
-            clocks.update(&self.links)?;
-            let edges_before = self.links.edges.len();
+            clocks.update(&self.known)?;
+            let edges_before = self.known.edges.len();
 
             let changed = std::mem::take(&mut clocks.changed);
             for batch in changed.chunks(VERTICES_AT_ONCE) {
@@ -129,9 +152,9 @@ impl ImpliedEdges {
                     &mut clocks,
                     batch,
                     &mut |Inference { edge, path, reader }| {
-                        if seen_edges.insert(edge) {
-                            self.links.add(edge.from, edge.to, ());
-                            self.reasons.push(EdgeCause {
+                        if inferred_edges.insert(edge) {
+                            self.known.add(edge.from, edge.to, ());
+                            self.causes.push(EdgeCause {
                                 path,
                                 reader,
                                 edges_before,
@@ -144,7 +167,7 @@ impl ImpliedEdges {
                 }
             }
 
-            if self.links.edges.len() == edges_before {
+            if self.known.edges.len() == edges_before {
                 return Ok(());
             }
         }
@@ -152,25 +175,26 @@ impl ImpliedEdges {
 
     fn bytes(&self) -> usize {
         // The seven numbers are a rough allowance for each edge's entries in the graph and in the
-        // set of seen edges.
-        (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.links.edges.len()
+        // set `inferred_edges`.
+        (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.known.edges.len()
     }
 
     /// Returns the polygraph's graph with all inferred edges.
     pub(super) fn graph(&self, poly: &Polygraph) -> TxnGraph {
         let mut edges = poly.graph.edges.clone();
-        let implied = self.links.edges[self.given..].iter();
+        let implied = self.known.edges[self.given_edges..].iter();
         // `ON` is the kind for edges that are no dependency of their own. `NOWHERE` says that no
         // read or write at the ends causes the edge.
         edges.extend(implied.map(|it| Edge::new(ON, (it.from, NOWHERE), (it.to, NOWHERE))));
         TxnGraph::new(poly.graph.transactions, poly.graph.vertices(), edges)
     }
 
-    /// Returns these vertices, and all vertices on which the inferred edges between them depend. If
-    /// the given vertices have no order, the result proves that without the rest of the history.
+    /// Completes a counterexample. `vertices` have no order, but the edges between them may be
+    /// inferred from transactions elsewhere. This adds the path and the reader behind each such
+    /// edge, so that the result has no order even without the rest of the history.
     pub(super) fn with_causes(&self, vertices: Vec<u32>) -> Vec<u32> {
         let mut included: FxHashSet<u32> = FxHashSet::default();
-        let mut handled: FxHashSet<u32> = FxHashSet::default();
+        let mut explained_edges: FxHashSet<u32> = FxHashSet::default();
         let mut new = vertices;
 
         // A cause adds vertices, between which there may be more inferred edges.
@@ -178,26 +202,26 @@ impl ImpliedEdges {
             included.extend(&new);
             let mut more = Vec::new();
             for &vertex in &included {
-                for (number, to) in self.links.edges_from(vertex) {
+                for (number, to) in self.known.edges_from(vertex) {
                     // A given edge needs no cause.
-                    let Some(place) = (number as usize).checked_sub(self.given) else {
+                    let Some(cause_index) = (number as usize).checked_sub(self.given_edges) else {
                         continue;
                     };
-                    if !included.contains(&to) || !handled.insert(number) {
+                    if !included.contains(&to) || !explained_edges.insert(number) {
                         continue;
                     }
 
-                    let reason = self.reasons[place];
+                    let cause = self.causes[cause_index];
                     let Ends {
                         from: first,
                         to: last,
-                    } = reason.path;
+                    } = cause.path;
                     // Use only the edges that were known then, so that no edge justifies itself.
                     let path = self
-                        .links
-                        .shortest_path(first, last, reason.edges_before as u32);
-                    more.extend(sources(&self.links, path.unwrap_or_default()));
-                    more.extend([last, reason.reader]);
+                        .known
+                        .shortest_path(first, last, cause.edges_before as u32);
+                    more.extend(sources(&self.known, path.unwrap_or_default()));
+                    more.extend([last, cause.reader]);
                 }
             }
             more.retain(|vertex| *vertex != NONE && !included.contains(vertex));
@@ -211,13 +235,13 @@ impl ImpliedEdges {
 }
 
 /// The vertices at which these edges begin.
-fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
-    let from = |at: u32| links.edges[at as usize].from;
+fn sources(known: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
+    let from = |at: u32| known.edges[at as usize].from;
     edges.into_iter().map(from).collect()
 }
 
 /// Returns the direct predecessors of each transaction, as `(preference, vertex)`. A chain
-/// continues from the predecessor with the highest preference.
+/// continues from the predecessor with the highest preference. Any choice gives a correct cover.
 fn predecessors(graph: &TxnGraph) -> Vec<Vec<(u8, u32)>> {
     let mut before = vec![Vec::new(); graph.transactions as usize];
     for edge in &graph.edges {
@@ -250,6 +274,7 @@ const UNCOVERED: ChainPlace = ChainPlace {
 
 /// Chains of transactions, in which each precedes the next.
 struct ChainCover {
+    /// The number of chains.
     count: u32,
     /// The place of each transaction's vertex.
     places: Vec<ChainPlace>,
@@ -267,6 +292,7 @@ impl ChainCover {
         order.sort_unstable_by_key(|&vertex| ranks[vertex as usize]);
         let predecessors = predecessors(graph);
 
+        // The length of each chain so far.
         let mut lengths: Vec<u32> = Vec::new();
         let mut places = vec![UNCOVERED; order.len()];
         let mut ends_chain = vec![false; order.len()];
@@ -351,13 +377,15 @@ impl ChainCover {
 /// itself.
 struct ChainClocks<'a> {
     chains: &'a ChainCover,
-    /// The clocks, one row for each vertex.
+    /// The clocks, as a matrix with a row for each vertex and a column for each chain.
     counts: Vec<u32>,
-    /// The values of `counts` when edges were last inferred for each vertex.
-    handled: Vec<u32>,
+    /// Each vertex's clock when the rules were last applied there. The next pass looks only at the
+    /// predecessors that the vertex has gained since.
+    handled_counts: Vec<u32>,
     /// The number of edges that the clocks account for.
     edges_done: usize,
-    /// The vertices that gained a predecessor in the last update.
+    /// The transactions whose clocks grew in the last update. After the first update, these are
+    /// all.
     changed: Vec<u32>,
 }
 
@@ -372,7 +400,7 @@ impl<'a> ChainClocks<'a> {
         }
         ChainClocks {
             chains,
-            handled: vec![0; counts.len()],
+            handled_counts: vec![0; counts.len()],
             counts,
             edges_done: 0,
             changed: Vec::new(),
@@ -388,23 +416,25 @@ impl<'a> ChainClocks<'a> {
         vertex as usize * width..(vertex as usize + 1) * width
     }
 
-    /// Brings the clocks up to date with all edges. The error has the vertices of a cycle.
-    fn update(&mut self, links: &Digraph<()>) -> Result<(), Vec<u32>> {
+    /// Brings the clocks up to date with all edges: in topological order, each vertex merges its
+    /// clock into those of its successors. The error has the vertices of a cycle.
+    fn update(&mut self, known: &Digraph<()>) -> Result<(), Vec<u32>> {
         let is_first = self.edges_done == 0;
-        let mut is_changed = vec![is_first; links.vertices()];
+        let mut is_changed = vec![is_first; known.vertices()];
         let mut clock = Vec::new();
         self.changed.clear();
-        for vertex in links.toposort().map_err(|cycle| sources(links, cycle))? {
-            let is_new = is_changed[vertex as usize];
-            if is_new && (vertex as usize) < self.chains.places.len() {
+        for vertex in known.toposort().map_err(|cycle| sources(known, cycle))? {
+            let has_new_clock = is_changed[vertex as usize];
+            let is_transaction = (vertex as usize) < self.chains.places.len();
+            if has_new_clock && is_transaction {
                 self.changed.push(vertex);
             }
             clock.clear();
             clock.extend_from_slice(&self.counts[self.row(vertex)]);
-            for (number, to) in links.edges_from(vertex) {
+            for (number, to) in known.edges_from(vertex) {
                 // The newest edges come first. If the vertex's clock is unchanged, its old edges
                 // pass on nothing new.
-                if !is_new && (number as usize) < self.edges_done {
+                if !has_new_clock && (number as usize) < self.edges_done {
                     break;
                 }
                 let target_row = self.row(to);
@@ -416,7 +446,7 @@ impl<'a> ChainClocks<'a> {
                 is_changed[to as usize] |= has_grown;
             }
         }
-        self.edges_done = links.edges.len();
+        self.edges_done = known.edges.len();
         Ok(())
     }
 
@@ -427,14 +457,15 @@ impl<'a> ChainClocks<'a> {
         count - u32::from(self.chains.places[vertex as usize].chain == chain)
     }
 
-    /// Returns true if a transaction's vertex is known to precede another, or is the same.
+    /// Returns true if the clocks show that `from` precedes `to`, or is the same. Always false if
+    /// `from` is in no chain.
     fn reaches(&self, from: u32, to: u32) -> bool {
         let ChainPlace { chain, position } = self.chains.places[from as usize];
         chain != NONE && self.counts[self.row(to).start + chain as usize] > position
     }
 }
 
-/// The writers and readers of each key.
+/// The writers and readers of each key, with the rules as methods.
 ///
 /// The writers are sorted by key, chain and position, and numbered in that order. Those with the
 /// same key and chain form a *group*, which can be searched by position:
@@ -450,8 +481,9 @@ struct KeyIndex {
     writers: Vec<KeyWriter>,
     /// By writer, its position in its chain.
     positions: Vec<u32>,
-    /// By writer, the position of its `since`. If that vertex is in another chain, this is the
-    /// writer's own position instead. That is later, and so only makes fewer edges follow.
+    /// By writer, the position of its `start`. If that vertex is in another chain, this is the
+    /// writer's own position instead. The writer then seems to begin later than it does, so
+    /// `infer_disjoint` may miss an edge, but adds no wrong one.
     start_positions: Vec<u32>,
     groups: Vec<WriterGroup>,
     /// By key, the index of its first group.
@@ -462,8 +494,8 @@ struct KeyIndex {
     reads: Vec<Vec<u32>>,
     /// By vertex, its own entries in `writers`.
     writes: Vec<Vec<u32>>,
-    /// True if two transactions that write the same key may overlap, which snapshot isolation
-    /// forbids.
+    /// True if two transactions that write the same key may overlap. False under snapshot
+    /// isolation, which turns on the third rule.
     may_overlap: bool,
 }
 
@@ -481,14 +513,15 @@ struct KeyWriter {
     txn: u32,
     /// The vertex that an earlier writer of the key must precede. Under snapshot isolation, writers
     /// must not overlap, so this is the transaction's reading half. Otherwise it is `txn`.
-    since: u32,
+    start: u32,
     /// The number of its key among those that are written.
     key: u32,
 }
 
-/// A group of writers whose chain has new predecessors of some vertex. They are the vertices at the
-/// positions `old_count..new_count`.
+/// The part of a group that the rules must look at for some vertex. Since the last pass, the vertex
+/// has gained the positions `old_count..new_count` of the group's chain as predecessors.
 struct NewWriters {
+    /// The numbers of all writers in the group.
     group: Range<u32>,
     /// The vertex's clock for this chain in the last pass.
     old_count: u32,
@@ -513,6 +546,7 @@ impl KeyIndex {
             may_overlap: poly.level.guarantee != Guarantee::SnapshotIsolation,
         };
 
+        // The number of each writer, by its key and its vertex.
         let mut numbers = FxHashMap::default();
         let (mut last_key, mut last_chain) = (NONE, NONE);
         for (number, write) in (0..).zip(writes) {
@@ -530,7 +564,7 @@ impl KeyIndex {
 
             index.writers.push(KeyWriter {
                 txn: write.txn,
-                since: write.since,
+                start: write.since,
                 key: index.first_groups.len() as u32 - 1,
             });
             let start = Some(place_of(write.since)).filter(|it| it.chain == chain);
@@ -570,17 +604,17 @@ impl KeyIndex {
         emit: &mut impl FnMut(Inference),
     ) {
         for &vertex in changed {
-            for &number in &self.reads[vertex as usize] {
-                self.infer_ww(clocks, vertex, number, emit);
+            for &source in &self.reads[vertex as usize] {
+                self.infer_ww(clocks, vertex, source, emit);
             }
-            for &number in &self.writes[vertex as usize] {
-                self.infer_rw(clocks, number, emit);
+            for &writer in &self.writes[vertex as usize] {
+                self.infer_rw(clocks, writer, emit);
                 if !self.may_overlap {
-                    self.infer_disjoint(clocks, number, emit);
+                    self.infer_disjoint(clocks, writer, emit);
                 }
             }
             let row = clocks.row(vertex);
-            clocks.handled[row.clone()].copy_from_slice(&clocks.counts[row]);
+            clocks.handled_counts[row.clone()].copy_from_slice(&clocks.counts[row]);
         }
     }
 
@@ -598,11 +632,12 @@ impl KeyIndex {
         let pairs = self.groups[first_group..=end_group].windows(2);
         pairs.filter_map(move |pair| {
             let (group, next) = (pair[0], pair[1]);
+            // No clock counts the writers that are in no chain.
             if group.chain == NONE {
                 return None;
             }
             let new_count = clocks.count_preceding(vertex, group.chain);
-            let old_count = clocks.handled[row_start + group.chain as usize];
+            let old_count = clocks.handled_counts[row_start + group.chain as usize];
             (new_count > old_count).then_some(NewWriters {
                 group: group.first_writer..next.first_writer,
                 old_count,
@@ -612,10 +647,16 @@ impl KeyIndex {
     }
 
     /// Returns the last writer other than `except` among the new predecessors. An edge from it is
-    /// enough, because the earlier writers of its chain precede it. `positions` is one of the two
-    /// lists by writer.
-    fn newest(&self, positions: &[u32], new: NewWriters, except: u32) -> Option<KeyWriter> {
-        let mut earlier = new.group.start..group_end(positions, &new.group, new.new_count);
+    /// enough, because the earlier writers of its chain precede it. `positions` is
+    /// `self.positions` to find a writer that has ended, or `self.start_positions` for one that has
+    /// begun.
+    fn last_new_writer(
+        &self,
+        positions: &[u32],
+        new: NewWriters,
+        except: u32,
+    ) -> Option<KeyWriter> {
+        let mut earlier = new.group.start..first_writer_from(positions, &new.group, new.new_count);
         let last = earlier.rfind(|&it| it != except)? as usize;
         if positions[last] < new.old_count {
             return None;
@@ -623,26 +664,28 @@ impl KeyIndex {
         Some(self.writers[last])
     }
 
-    /// Infers write-write edges: a writer of a key that precedes a read also precedes the writer
-    /// whose version was read.
+    /// Applies the first rule, for a `reader` that read the version of the writer `source_number`.
+    /// Any other writer of the key that precedes the reader also precedes that source.
     fn infer_ww(
         &self,
         clocks: &ChainClocks<'_>,
         reader: u32,
-        number: u32,
+        source_number: u32,
         emit: &mut impl FnMut(Inference),
     ) {
-        let seen = self.writers[number as usize];
-        let news = self.new_writers(clocks, reader, seen.key);
-        for last in news.filter_map(|news| self.newest(&self.positions, news, number)) {
-            if !clocks.reaches(last.txn, seen.since) {
+        let source = self.writers[source_number as usize];
+        let groups = self.new_writers(clocks, reader, source.key);
+        for other in
+            groups.filter_map(|new| self.last_new_writer(&self.positions, new, source_number))
+        {
+            if !clocks.reaches(other.txn, source.start) {
                 emit(Inference {
                     edge: Ends {
-                        from: last.txn,
-                        to: seen.since,
+                        from: other.txn,
+                        to: source.start,
                     },
                     path: Ends {
-                        from: last.txn,
+                        from: other.txn,
                         to: reader,
                     },
                     reader,
@@ -651,12 +694,13 @@ impl KeyIndex {
         }
     }
 
-    /// Infers read-write edges: the readers of a version precede every writer that follows that
-    /// version.
+    /// Applies the second rule, for the writer with this `number`. If another writer of the key
+    /// precedes it, then so do all readers of that other writer's version.
     fn infer_rw(&self, clocks: &ChainClocks<'_>, number: u32, emit: &mut impl FnMut(Inference)) {
         let write = self.writers[number as usize];
-        // Find the previous write of the key in this chain. The readers of the versions before it
-        // get an edge to that write, and so precede this one already.
+        // Find the previous write of the key in the same chain, to save edges. Say that R read a
+        // version from before `previous`. This rule gives R an edge to `previous`, and the chain
+        // leads on from there to `write`. So R needs no edge to `write`.
         let chain_of = |txn: u32| clocks.chains.places[txn as usize].chain;
         let previous = number.checked_sub(1).map(|it| self.writers[it as usize]);
         let chain = Some(chain_of(write.txn)).filter(|chain| *chain != NONE);
@@ -664,21 +708,23 @@ impl KeyIndex {
         let previous = previous.map(|it| it.txn);
 
         for new in self.new_writers(clocks, write.txn, write.key) {
-            let chain = chain_of(self.writers[new.group.start as usize].txn);
-            let before_previous = previous.map_or(0, |it| clocks.count_preceding(it, chain));
+            let group_chain = chain_of(self.writers[new.group.start as usize].txn);
+            let before_previous = previous.map_or(0, |it| clocks.count_preceding(it, group_chain));
             // Visit the group's writers that precede this write, except those that an earlier pass
-            // or the previous write has covered.
-            let first = group_end(
+            // has handled, and those that also precede `previous`.
+            let first = first_writer_from(
                 &self.positions,
                 &new.group,
                 new.old_count.max(before_previous),
             );
-            let end = group_end(&self.positions, &new.group, new.new_count);
+            let end = first_writer_from(&self.positions, &new.group, new.new_count);
             for earlier in first..end {
-                let seen = self.writers[earlier as usize];
+                let source = self.writers[earlier as usize];
                 for &reader in &self.readers[earlier as usize] {
-                    let is_own_read = reader == write.since || reader == write.txn;
-                    // A reader that is in no chain must wait for a better cover.
+                    // A transaction may read a version and then overwrite it.
+                    let is_own_read = reader == write.start || reader == write.txn;
+                    // For a reader in no chain, `reaches` cannot tell whether the edge is needed.
+                    // Leave it to a later cover, or to the solver.
                     let is_covered = chain_of(reader) != NONE;
                     if !is_own_read && is_covered && !clocks.reaches(reader, write.txn) {
                         emit(Inference {
@@ -687,7 +733,7 @@ impl KeyIndex {
                                 to: write.txn,
                             },
                             path: Ends {
-                                from: seen.txn,
+                                from: source.txn,
                                 to: write.txn,
                             },
                             reader,
@@ -698,8 +744,8 @@ impl KeyIndex {
         }
     }
 
-    /// Infers that writers of a key do not overlap: another writer that began before this one ended
-    /// also ended before this one began.
+    /// Applies the third rule, for the writer with this `number`. Another writer of the key that
+    /// began before it ended must also have ended before it began.
     fn infer_disjoint(
         &self,
         clocks: &ChainClocks<'_>,
@@ -707,16 +753,18 @@ impl KeyIndex {
         emit: &mut impl FnMut(Inference),
     ) {
         let write = self.writers[number as usize];
-        let news = self.new_writers(clocks, write.txn, write.key);
-        for last in news.filter_map(|news| self.newest(&self.start_positions, news, number)) {
-            if !clocks.reaches(last.txn, write.since) {
+        let groups = self.new_writers(clocks, write.txn, write.key);
+        for other in
+            groups.filter_map(|new| self.last_new_writer(&self.start_positions, new, number))
+        {
+            if !clocks.reaches(other.txn, write.start) {
                 emit(Inference {
                     edge: Ends {
-                        from: last.txn,
-                        to: write.since,
+                        from: other.txn,
+                        to: write.start,
                     },
                     path: Ends {
-                        from: last.since,
+                        from: other.start,
                         to: write.txn,
                     },
                     reader: NONE,
@@ -726,8 +774,9 @@ impl KeyIndex {
     }
 }
 
-/// Returns the end of the writers in `group` whose position in the chain is below `bound`.
-fn group_end(positions: &[u32], group: &Range<u32>, bound: u32) -> u32 {
+/// Returns the number of the first writer in `group` whose position in the chain is at least
+/// `bound`, or the end of the group if there is none.
+fn first_writer_from(positions: &[u32], group: &Range<u32>, bound: u32) -> u32 {
     let positions = &positions[group.start as usize..group.end as usize];
     group.start + positions.partition_point(|&it| it < bound) as u32
 }

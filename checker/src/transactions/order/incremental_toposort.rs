@@ -1,8 +1,17 @@
 //! Keeps a topological order of a graph while edges are added and removed (Pearce & Kelly 2007,
-//! §3). The solver uses it to notice when a decision closes a cycle.
+//! §3). The SAT solver in `solver` searches for a serial order of transactions. It adds an edge for
+//! each "a before b" that it assumes, and removes the edges again when it backtracks. This file
+//! tells it when an edge would close a cycle.
 //!
-//! Adding an edge that agrees with the order costs nothing. Any other edge costs time in proportion
-//! to the part of the graph between its ends. Removing an edge leaves the order unchanged.
+//! A vertex's *rank* is its position in the order. An edge from a lower to a higher rank agrees
+//! with the order, and costs nothing. For any other edge, `add` looks only at the vertices between
+//! its ends. Take the order `a b c d` with the edges a → b and c → d, and add d → a:
+//!
+//! 1. `search_forward` finds the vertices that `a` reaches: `a b`. Reaching `d` would be a cycle.
+//! 2. `search_backward` finds the vertices that reach `d`: `c d`.
+//! 3. `reorder` puts the second group before the first, in the same ranks: `c d a b`.
+//!
+//! Removing an edge leaves the order unchanged.
 
 use std::collections::VecDeque;
 
@@ -11,26 +20,29 @@ use super::super::graph::{Edge, TxnGraph};
 /// A graph without cycles, and an order that agrees with it.
 #[derive(Default)]
 pub(super) struct TopoOrder {
-    /// By vertex, its place in the order.
+    /// By vertex, its position in the order.
     ranks: Vec<u32>,
-    onward: Vec<Vec<HalfEdge>>,
-    backward: Vec<Vec<HalfEdge>>,
+    /// By vertex, the edges that leave it, each with its target.
+    outgoing: Vec<Vec<HalfEdge>>,
+    /// By vertex, the edges that enter it, each with its source.
+    incoming: Vec<Vec<HalfEdge>>,
     /// The removable edges, in the order in which they were added.
     added: Vec<(u32, u32)>,
-    searches: u32,
-    /// By vertex, the last search that met it.
-    stamps: Vec<u32>,
-    /// By vertex, the edge through which a forward search reached it.
-    from: Vec<HalfEdge>,
-    /// The number of edges that all searches have visited.
+    /// The number of the current search, forward or backward.
+    search_id: u32,
+    /// By vertex, the last search that visited it. So a new search need not clear any marks.
+    visited_in: Vec<u32>,
+    /// By vertex, the edge through which a forward search reached it, with its source.
+    reached_by: Vec<HalfEdge>,
+    /// The number of edges that all searches have visited, as a measure of their work.
     pub(super) looked_at: u64,
 }
 
-/// An edge from or to a vertex.
+/// An edge with only one of its ends. The list that holds it implies the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct HalfEdge {
     pub(super) vertex: u32,
-    /// The caller's reason for the edge; [`FIXED`] if the edge is permanent.
+    /// The solver's literal that added the edge; [`FIXED`] if the edge is permanent.
     pub(super) due_to: u32,
 }
 
@@ -42,13 +54,16 @@ impl TopoOrder {
     /// it.
     pub(super) fn new(graph: &TxnGraph, ranks: Vec<u32>) -> Self {
         let count = graph.vertices() as usize;
-        let (vertex, due_to) = (0, FIXED);
+        let placeholder = HalfEdge {
+            vertex: 0,
+            due_to: FIXED,
+        };
         let mut topology = TopoOrder {
             ranks,
-            onward: vec![Vec::new(); count],
-            backward: vec![Vec::new(); count],
-            stamps: vec![0; count],
-            from: vec![HalfEdge { vertex, due_to }; count],
+            outgoing: vec![Vec::new(); count],
+            incoming: vec![Vec::new(); count],
+            visited_in: vec![0; count],
+            reached_by: vec![placeholder; count],
             ..TopoOrder::default()
         };
         for &Edge { from, to, .. } in &graph.edges {
@@ -62,8 +77,7 @@ impl TopoOrder {
     }
 
     /// Adds an edge with the reason `due_to`. If the edge would close a cycle, it is not added. The
-    /// error then has the path back from `to` to `from`: each vertex with the edge that leads to
-    /// it.
+    /// error then has the edges of the path from `to` back to `from`, each with its target.
     pub(super) fn add(&mut self, from: u32, to: u32, due_to: u32) -> Result<(), Vec<HalfEdge>> {
         // The edge points backwards, so the vertices between its ends must be reordered.
         if self.rank(from) > self.rank(to) {
@@ -83,9 +97,10 @@ impl TopoOrder {
 
     /// Removes all added edges except the first `count`.
     pub(super) fn truncate(&mut self, count: usize) {
+        // Edges go in the reverse order of their addition, so each is the last in both its lists.
         for (from, to) in self.added.drain(count..).rev() {
-            self.onward[from as usize].pop();
-            self.backward[to as usize].pop();
+            self.outgoing[from as usize].pop();
+            self.incoming[to as usize].pop();
         }
     }
 
@@ -98,86 +113,89 @@ impl TopoOrder {
     }
 
     fn insert_edge(&mut self, from: u32, to: u32, due_to: u32) {
-        self.onward[from as usize].push(HalfEdge { vertex: to, due_to });
-        self.backward[to as usize].push(HalfEdge {
+        self.outgoing[from as usize].push(HalfEdge { vertex: to, due_to });
+        self.incoming[to as usize].push(HalfEdge {
             vertex: from,
             due_to,
         });
     }
 
-    /// Returns the vertices that `first` reaches without passing the rank of `last`. If `last` is
+    /// Returns the vertices that `start` reaches without passing the rank of `limit`. If `limit` is
     /// among them, returns the path to it as the error.
-    fn search_forward(&mut self, first: u32, last: u32) -> Result<Vec<u32>, Vec<HalfEdge>> {
-        self.searches += 1;
-        self.stamps[first as usize] = self.searches;
-        let end = self.rank(last);
-        let mut found = vec![first];
-        let mut queue = VecDeque::from([first]);
+    fn search_forward(&mut self, start: u32, limit: u32) -> Result<Vec<u32>, Vec<HalfEdge>> {
+        self.search_id += 1;
+        self.visited_in[start as usize] = self.search_id;
+        let limit_rank = self.rank(limit);
+        let mut found = vec![start];
+        let mut queue = VecDeque::from([start]);
         while let Some(vertex) = queue.pop_front() {
-            for place in 0..self.onward[vertex as usize].len() {
-                let way = self.onward[vertex as usize][place];
-                let next = way.vertex as usize;
+            for index in 0..self.outgoing[vertex as usize].len() {
+                let edge = self.outgoing[vertex as usize][index];
+                let target = edge.vertex as usize;
                 self.looked_at += 1;
-                if self.ranks[next] > end || self.stamps[next] == self.searches {
+                if self.ranks[target] > limit_rank || self.visited_in[target] == self.search_id {
                     continue;
                 }
-                self.stamps[next] = self.searches;
-                self.from[next] = HalfEdge { vertex, ..way };
-                if way.vertex == last {
-                    return Err(self.path(first, last));
+                self.visited_in[target] = self.search_id;
+                self.reached_by[target] = HalfEdge { vertex, ..edge };
+                if edge.vertex == limit {
+                    return Err(self.path(start, limit));
                 }
-                found.push(way.vertex);
-                queue.push_back(way.vertex);
+                found.push(edge.vertex);
+                queue.push_back(edge.vertex);
             }
         }
         Ok(found)
     }
 
-    /// Returns the vertices that reach `last` and rank after `first`.
-    fn search_backward(&mut self, last: u32, first: u32) -> Vec<u32> {
-        self.searches += 1;
-        self.stamps[last as usize] = self.searches;
-        let begin = self.rank(first);
-        let mut found = vec![last];
+    /// Returns the vertices that reach `start` and rank after `limit`.
+    fn search_backward(&mut self, start: u32, limit: u32) -> Vec<u32> {
+        self.search_id += 1;
+        self.visited_in[start as usize] = self.search_id;
+        let limit_rank = self.rank(limit);
+        // `found` is also the queue, and `next` is its head.
+        let mut found = vec![start];
         let mut next = 0;
         while let Some(&vertex) = found.get(next) {
             next += 1;
-            for way in &self.backward[vertex as usize] {
+            for edge in &self.incoming[vertex as usize] {
                 self.looked_at += 1;
-                let before = way.vertex as usize;
-                if self.ranks[before] > begin && self.stamps[before] != self.searches {
-                    self.stamps[before] = self.searches;
-                    found.push(way.vertex);
+                let source = edge.vertex as usize;
+                if self.ranks[source] > limit_rank && self.visited_in[source] != self.search_id {
+                    self.visited_in[source] = self.search_id;
+                    found.push(edge.vertex);
                 }
             }
         }
         found
     }
 
-    /// Moves the vertices of `before` in front of those of `after`, reusing the ranks that they
-    /// hold between them.
+    /// Moves the vertices of `before` in front of those of `after`. Each group keeps its own order,
+    /// and together they keep the same set of ranks, so no other vertex moves.
     fn reorder(&mut self, mut before: Vec<u32>, mut after: Vec<u32>) {
         before.sort_unstable_by_key(|&vertex| self.rank(vertex));
         after.sort_unstable_by_key(|&vertex| self.rank(vertex));
-        before.extend(after);
-        let mut places: Vec<u32> = before.iter().map(|&vertex| self.rank(vertex)).collect();
-        places.sort_unstable();
-        for (vertex, place) in before.into_iter().zip(places) {
-            self.ranks[vertex as usize] = place;
+        let mut moved = before;
+        moved.extend(after);
+
+        let mut ranks: Vec<u32> = moved.iter().map(|&vertex| self.rank(vertex)).collect();
+        ranks.sort_unstable();
+        for (vertex, rank) in moved.into_iter().zip(ranks) {
+            self.ranks[vertex as usize] = rank;
         }
     }
 
-    /// Returns the path that the forward search just found, without its first vertex.
-    fn path(&self, first: u32, last: u32) -> Vec<HalfEdge> {
-        let mut way = Vec::new();
-        let mut vertex = last;
-        while vertex != first {
-            let from = self.from[vertex as usize];
-            way.push(HalfEdge { vertex, ..from });
-            vertex = from.vertex;
+    /// Returns the edges of the path that the forward search just found, each with its target.
+    fn path(&self, start: u32, end: u32) -> Vec<HalfEdge> {
+        let mut edges = Vec::new();
+        let mut vertex = end;
+        while vertex != start {
+            let entering = self.reached_by[vertex as usize];
+            edges.push(HalfEdge { vertex, ..entering });
+            vertex = entering.vertex;
         }
-        way.reverse();
-        way
+        edges.reverse();
+        edges
     }
 }
 
@@ -206,12 +224,12 @@ mod tests {
             }
             match topology.add(from, to, step) {
                 Ok(()) => edges.push((from, to)),
-                Err(way) => {
+                Err(path) => {
                     refused += 1;
                     let mut vertex = to;
-                    for step in way {
-                        assert!(edges.contains(&(vertex, step.vertex)));
-                        vertex = step.vertex;
+                    for edge in path {
+                        assert!(edges.contains(&(vertex, edge.vertex)));
+                        vertex = edge.vertex;
                     }
                     assert_eq!(vertex, from);
                 }

@@ -1,5 +1,9 @@
-//! Explains why transactions have no order. It finds a minimal set of them, and the cycle that
-//! their reads imply.
+//! Explains why transactions have no order. The solver only blames a set of vertices,
+//! so `evidence` turns that into a counterexample:
+//!
+//! 1. `minimize` removes the vertices that the refutation does not need.
+//! 2. `CycleFinder` adds the edges that the reads of the others imply, until they close a cycle.
+//! 3. `explain_cycle` describes the cycle, and the reason for each edge that was added.
 //!
 //! Take a read, the write that it returned, and another write of the key. If the other write
 //! follows the returned write, it also follows the read. If it precedes the read, it also precedes
@@ -35,7 +39,7 @@ const VERTICES_MAX: u32 = 256;
 
 /// Builds the evidence from the `blamed` vertices, which have no order.
 pub(super) fn evidence(
-    all: &Transactions,
+    history: &Transactions,
     poly: &Polygraph,
     blamed: &[u32],
     may_run: &mut MayRun<'_>,
@@ -49,7 +53,7 @@ pub(super) fn evidence(
 
     // If the time ran out before the set was minimal, it may be far too large to go on.
     let cycle = if restricted.graph.vertices() <= VERTICES_MAX {
-        CycleFinder::new(all, &restricted).cycle()
+        CycleFinder::new(history, &restricted).cycle()
     } else {
         None
     };
@@ -92,7 +96,8 @@ fn minimize(poly: &Polygraph, mut remaining: Vec<u32>, may_run: &mut MayRun<'_>)
 
 impl Polygraph {
     /// Returns the polygraph of only these vertices, which must be sorted. A read is left out if
-    /// any of its writers is.
+    /// any of its possible writers is. Otherwise it would lose a way to be explained, and a valid
+    /// history could be refuted.
     fn restrict_to(&self, vertices: &[u32]) -> Polygraph {
         let new_index = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
         let mut edges = Vec::new();
@@ -133,11 +138,11 @@ impl Polygraph {
 
 /// Adds the implied edges to a polygraph until they close a cycle.
 struct CycleFinder<'a> {
-    all: &'a Transactions,
+    history: &'a Transactions,
     poly: &'a Polygraph,
     graph: Digraph<Edge>,
     /// The reason for each inferred edge, in the order in which the edges were added.
-    causes: Vec<Derivation>,
+    derivations: Vec<Derivation>,
 }
 
 /// The reason why an edge was inferred.
@@ -150,80 +155,86 @@ struct Derivation {
 }
 
 impl<'a> CycleFinder<'a> {
-    fn new(all: &'a Transactions, poly: &'a Polygraph) -> Self {
+    fn new(history: &'a Transactions, poly: &'a Polygraph) -> Self {
         let mut graph = Digraph::new(poly.graph.vertices() as usize);
         for &edge in &poly.graph.edges {
             graph.add(edge.from, edge.to, edge);
         }
         CycleFinder {
-            all,
+            history,
             poly,
             graph,
-            causes: Vec::new(),
+            derivations: Vec::new(),
         }
     }
 
     /// Infers edges until they close a cycle, and explains it. Returns `None` if they never do.
     fn cycle(mut self) -> Option<Evidence> {
         loop {
-            let before = self.causes.len();
-            let may_not_overlap = self.poly.level.guarantee == Guarantee::SnapshotIsolation;
-            if may_not_overlap && self.order_writers() {
+            let before = self.derivations.len();
+            let forbids_overlap = self.poly.level.guarantee == Guarantee::SnapshotIsolation;
+            if forbids_overlap && self.order_writers() {
                 return self.explain_cycle();
             }
             for read in &self.poly.reads {
                 // Only a read with a single possible writer implies edges.
-                let [seen] = read.writers.as_slice() else {
+                let [writer] = read.writers.as_slice() else {
                     continue;
                 };
                 let of_key = self.poly.writes.iter().filter(|it| it.key == read.key);
-                let Some(seen) = of_key.clone().find(|it| it.txn == *seen) else {
+                let Some(returned) = of_key.clone().find(|it| it.txn == *writer) else {
                     continue;
                 };
                 // Skip the write that was read. Also skip a write whose interval begins at the
                 // reader, because it belongs to the reader's own transaction.
-                for other in of_key.filter(|it| it.since != read.txn && it.txn != seen.txn) {
-                    if let Some(closed) = self.infer(read, seen, other) {
+                for other in of_key.filter(|it| it.since != read.txn && it.txn != returned.txn) {
+                    if let Some(closed) = self.infer(read, returned, other) {
                         return Some(closed);
                     }
                 }
             }
-            if self.causes.len() == before {
+            if self.derivations.len() == before {
                 return None;
             }
         }
     }
 
-    /// Adds the edges that follow from a read, the write that it saw and another write. Returns the
-    /// evidence if they close a cycle.
-    fn infer(&mut self, read: &PolyRead, seen: &PolyWrite, other: &PolyWrite) -> Option<Evidence> {
+    /// Adds the edges that follow from a read, the write that it returned and another write.
+    /// Returns the evidence if they close a cycle.
+    fn infer(
+        &mut self,
+        read: &PolyRead,
+        returned: &PolyWrite,
+        other: &PolyWrite,
+    ) -> Option<Evidence> {
         // The end of an edge is a vertex, with the read or write that causes the edge.
         let reader = (read.txn, read.place);
-        let seen_write = (seen.txn, seen.place);
+        let returned_write = (returned.txn, returned.place);
         let other_write = (other.txn, other.place);
-        // An earlier writer must be done when the interval of `seen` begins.
-        let start_of_seen = (seen.since, seen.place);
+        // An earlier writer must be done when the interval of `returned` begins.
+        let start_of_returned = (returned.since, returned.place);
 
-        // Each rule has the ends of a path, and the edge that this path implies. If `seen` precedes
-        // `other`, so does the reader. If `other` precedes the reader, it also precedes `seen`.
+        // Each rule has the ends of a path, and the edge that this path implies. If `returned`
+        // precedes `other`, so does the reader. If `other` precedes the reader, it also precedes
+        // `returned`.
         for (from, to, new) in [
-            (seen.txn, other.txn, Edge::new(RW, reader, other_write)),
+            (returned.txn, other.txn, Edge::new(RW, reader, other_write)),
             (
                 other.txn,
                 read.txn,
-                Edge::new(WW, other_write, start_of_seen),
+                Edge::new(WW, other_write, start_of_returned),
             ),
         ] {
-            if self.add_implied((from, to), new, Some(Edge::new(WR, seen_write, reader))) {
+            if self.add_implied((from, to), new, Some(Edge::new(WR, returned_write, reader))) {
                 return self.explain_cycle();
             }
         }
         None
     }
 
-    /// Adds the edges that keep the writers of a key from overlapping. If one began before another
-    /// committed, it cannot come second, so it must have committed before the other began. Returns
-    /// true if that closes a cycle.
+    /// Adds the edges that keep the writers of a key from overlapping. If T1 began before T2
+    /// committed, T1 cannot be the later of the two. So T1 must have committed before T2 began.
+    /// Returns true if that closes a cycle.
     fn order_writers(&mut self) -> bool {
         let writes = &self.poly.writes;
         writes.iter().any(|one| {
@@ -236,8 +247,8 @@ impl<'a> CycleFinder<'a> {
         })
     }
 
-    /// Adds a `new` edge if there is a path between two vertices. Returns true if it closes a
-    /// cycle.
+    /// Adds the edge `new` if the graph lacks it, and has a path from `from` to `to`, which implies
+    /// it. `read` is the read behind that rule, if any. Returns true if the edge closes a cycle.
     fn add_implied(&mut self, (from, to): (u32, u32), new: Edge, read: Option<Edge>) -> bool {
         if self.graph.edges_from(new.from).any(|(_, to)| to == new.to) {
             return false;
@@ -247,7 +258,7 @@ impl<'a> CycleFinder<'a> {
         };
         let closes = self.shortest_path(new.to, new.from).is_some();
         self.graph.add(new.from, new.to, new);
-        self.causes.push(Derivation { read, path });
+        self.derivations.push(Derivation { read, path });
         closes
     }
 
@@ -281,11 +292,11 @@ impl<'a> CycleFinder<'a> {
         let CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
             return None;
         };
-        let mut evidence = explain::evidence(self.all, &graph, &cycle);
+        let mut evidence = explain::evidence(self.history, &graph, &cycle);
 
-        // The inferred edges follow the polygraph's own, in the order of `causes`.
+        // The inferred edges follow the polygraph's own, in the order of `derivations`.
         let original_count = self.poly.graph.edges.len();
-        let inferred = edges.skip(original_count).map(join).zip(&self.causes);
+        let inferred = edges.skip(original_count).map(join).zip(&self.derivations);
 
         // 2. Justify each inferred edge of the cycle by its read and its path. That path may itself
         //    have inferred edges, which then join the queue.
@@ -294,17 +305,19 @@ impl<'a> CycleFinder<'a> {
         let ends = |edge: Edge| (edge.from, edge.to, edge.kind);
         let mut done = Vec::new();
         while let Some(edge) = unexplained.pop_front().map(ends) {
-            let cause = inferred.clone().find(|(it, _)| it.map(ends) == Some(edge));
-            let Some((_, cause)) = cause else { continue };
+            let derivation = inferred.clone().find(|(it, _)| it.map(ends) == Some(edge));
+            let Some((_, derivation)) = derivation else {
+                continue;
+            };
             if done.contains(&edge) {
                 continue;
             }
             done.push(edge);
 
-            let read = cause.read.as_ref().and_then(join);
-            let path: Vec<Edge> = cause.path.iter().filter_map(join).collect();
-            evidence.add_path(self.all, &graph, read.as_slice());
-            evidence.add_path(self.all, &graph, &path);
+            let read = derivation.read.as_ref().and_then(join);
+            let path: Vec<Edge> = derivation.path.iter().filter_map(join).collect();
+            evidence.add_path(self.history, &graph, read.as_slice());
+            evidence.add_path(self.history, &graph, &path);
             unexplained.extend(path);
         }
         Some(evidence)

@@ -3,11 +3,19 @@
 //!
 //! A clause requires one of its literals. A literal says that one vertex precedes another, or is a
 //! plain choice. For example, take the edge a → b, and the clauses "b before c" and "c before a, or
-//! d before a". "c before a" would close a cycle, so d comes first.
+//! d before a". "c before a" would close the cycle a → b → c → a, so d comes before a.
 //!
 //! The solver learns from conflicts (Marques-Silva & Sakallah 1999), and a cycle is also a conflict
-//! (as in Cobra: Tan et al. 2020, §3). It keeps a topological order of the graph, and its decisions
-//! follow that order, so that a good one is kept.
+//! (as in Cobra: Tan et al. 2020, §3). `solve` repeats these steps:
+//!
+//! 1. `propagate` adds the edge of each true literal to the graph, and assigns the literals that
+//!    clauses force. Each clause *watches* two of its literals, and is visited only when one of
+//!    them becomes false.
+//! 2. On a false clause or a cycle, `learn` derives a new clause and backtracks.
+//! 3. Otherwise, `decide` assigns one more variable. It follows the current topological order of
+//!    the graph, so that an order that is nearly right changes little.
+//!
+//! If the clauses cannot hold, `blamed` traces the refutation back to the vertices that it needs.
 //!
 //! The time is exponential at worst, in the number of pairs that clauses mention.
 
@@ -26,8 +34,8 @@ pub(super) const fn not(literal: Literal) -> Literal {
     literal ^ 1
 }
 
-/// The placeholder for a missing clause.
-const NONE: u32 = u32::MAX;
+/// The `reason` of a variable that no clause has forced.
+const NO_CLAUSE: u32 = u32::MAX;
 
 /// The number of conflicts before the first restart. Later intervals grow.
 const CONFLICTS_MIN: u64 = 64;
@@ -47,22 +55,20 @@ pub(super) struct SatSolver {
     decisions: Vec<Decision>,
     /// The number of literals on the trail whose consequences are known.
     propagated: usize,
-    /// The unassigned variables, by their weight in conflicts. May also hold some that are
-    /// assigned.
-    open: BinaryHeap<(u64, Reverse<u32>)>,
+    /// The unassigned variables, the most active first. May also hold some that are assigned.
+    unassigned: BinaryHeap<(u64, Reverse<u32>)>,
     conflicts: u64,
     /// The total number of literals in all clauses.
-    length: usize,
+    literal_count: usize,
     /// The clause that is false without any decision, once the clauses are known to be
     /// unsatisfiable.
-    broken: Option<u32>,
+    refuting_clause: Option<u32>,
 }
 
 /// The state before a decision, to which the solver can backtrack.
 #[derive(Clone, Copy)]
 struct Decision {
-    /// The length of the trail.
-    length: usize,
+    trail_length: usize,
     /// The number of edges that were added to the topology.
     edges: usize,
 }
@@ -81,9 +87,10 @@ struct SatVariable {
     holds: Option<bool>,
     /// The decision level: the number of decisions when the variable was assigned.
     level: u32,
-    /// The clause that forced the assignment; `NONE` for a decision.
+    /// The clause that forced the assignment; `NO_CLAUSE` for a decision.
     reason: u32,
-    weight: u64,
+    /// A score that grows with each conflict in which the variable takes part.
+    activity: u64,
 }
 
 struct Clause {
@@ -97,8 +104,9 @@ enum ClauseOrigin {
     Given(Vec<u32>),
     /// The clause forbids a cycle through these vertices.
     Cycle(Vec<u32>),
-    /// The clause follows from these clauses, and from the values of these variables at level 0.
-    Learned(Vec<u32>, Vec<u32>),
+    /// The clause follows from the clauses `from`, and from the values that the variables `facts`
+    /// have at level 0.
+    Learned { from: Vec<u32>, facts: Vec<u32> },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -164,11 +172,11 @@ impl SatSolver {
         let mut restart_at = CONFLICTS_MIN;
         let mut looked_at = 0;
         let mut steps = 0_u32;
-        while self.broken.is_none() {
+        while self.refuting_clause.is_none() {
             steps += 1;
             // Check the budget every 1,024 steps, or sooner if the cycle checks visited many edges.
-            let much = self.topology.looked_at - looked_at > 1 << 16;
-            if steps.is_multiple_of(1 << 10) || much {
+            let has_visited_many = self.topology.looked_at - looked_at > 1 << 16;
+            if steps.is_multiple_of(1 << 10) || has_visited_many {
                 looked_at = self.topology.looked_at;
                 if !may_run(self.bytes()) {
                     return SatResult::Ended;
@@ -190,29 +198,31 @@ impl SatSolver {
 
     /// Returns the vertices that show why not all clauses can hold.
     pub(super) fn blamed(&self) -> Vec<u32> {
-        let mut clauses: Vec<u32> = self.broken.into_iter().collect();
+        let mut clauses: Vec<u32> = self.refuting_clause.into_iter().collect();
         let mut seen: FxHashSet<u32> = clauses.iter().copied().collect();
         let mut blamed: FxHashSet<u32> = FxHashSet::default();
         while let Some(number) = clauses.pop() {
             let clause = &self.clauses[number as usize];
             let mut add = |number: u32| {
-                if number != NONE && seen.insert(number) {
+                if number != NO_CLAUSE && seen.insert(number) {
                     clauses.push(number);
                 }
             };
             // Also follow the reason of each variable that is assigned at level 0.
-            let certain = |variable: u32| match &self.variables[variable as usize] {
+            let reason_at_level_0 = |variable: u32| match &self.variables[variable as usize] {
                 it if it.holds.is_some() && it.level == 0 => it.reason,
-                _ => NONE,
+                _ => NO_CLAUSE,
             };
             for literal in &clause.literals {
-                add(certain(literal / 2));
+                add(reason_at_level_0(literal / 2));
             }
             match &clause.origin {
                 ClauseOrigin::Given(about) | ClauseOrigin::Cycle(about) => blamed.extend(about),
-                ClauseOrigin::Learned(from, facts) => {
+                ClauseOrigin::Learned { from, facts } => {
                     from.iter().for_each(|&number| add(number));
-                    facts.iter().for_each(|&variable| add(certain(variable)));
+                    facts
+                        .iter()
+                        .for_each(|&variable| add(reason_at_level_0(variable)));
                 }
             }
         }
@@ -229,8 +239,8 @@ impl SatSolver {
         self.topology.bytes()
             + self.clauses.len() * clause
             + self.variables.len() * variable
-            + 2 * self.length * size_of::<Literal>()
-            + self.open.len() * size_of::<(u64, u32)>()
+            + 2 * self.literal_count * size_of::<Literal>()
+            + self.unassigned.len() * size_of::<(u64, u32)>()
     }
 
     fn new_variable(&mut self, pair: Option<(u32, u32)>) -> u32 {
@@ -239,11 +249,11 @@ impl SatSolver {
             pair,
             holds: None,
             level: 0,
-            reason: NONE,
-            weight: 0,
+            reason: NO_CLAUSE,
+            activity: 0,
         });
         self.watches.extend([Vec::new(), Vec::new()]);
-        self.open.push((0, Reverse(number)));
+        self.unassigned.push((0, Reverse(number)));
         number
     }
 
@@ -262,32 +272,32 @@ impl SatSolver {
     }
 
     fn store_clause(&mut self, literals: Vec<Literal>, origin: ClauseOrigin) -> u32 {
-        self.length += literals.len();
+        self.literal_count += literals.len();
         self.clauses.push(Clause { literals, origin });
         self.clauses.len() as u32 - 1
     }
 
     /// Watches the first two literals of a clause; its false literals must come last. Assigns the
-    /// first literal if no other can hold, and marks the clause as broken if none can.
+    /// first literal if no other can hold, and notes the refutation if none can.
     fn watch_clause(&mut self, number: u32) {
         let literals = &self.clauses[number as usize].literals;
         let (first, second) = (literals.first().copied(), literals.get(1).copied());
         for literal in [first, second].into_iter().flatten() {
             self.watches[literal as usize].push(number);
         }
-        let is_alone = second.is_none_or(|second| self.value(second) == Some(false));
+        let are_others_false = second.is_none_or(|second| self.value(second) == Some(false));
         match first {
             Some(first) if self.value(first) != Some(false) => {
-                if is_alone && self.value(first).is_none() {
-                    self.assume(first, number);
+                if are_others_false && self.value(first).is_none() {
+                    self.assign(first, number);
                 }
             }
-            _ => self.broken = Some(number),
+            _ => self.refuting_clause = Some(number),
         }
     }
 
     /// Makes a literal true at the current decision level.
-    fn assume(&mut self, literal: Literal, reason: u32) {
+    fn assign(&mut self, literal: Literal, reason: u32) {
         let level = self.decisions.len() as u32;
         let variable = &mut self.variables[literal as usize / 2];
         variable.holds = Some(literal.is_multiple_of(2));
@@ -298,17 +308,21 @@ impl SatSolver {
     /// Decides one more variable, in agreement with the current order. Returns false if none is
     /// left.
     fn decide(&mut self) -> bool {
-        while let Some((_, Reverse(number))) = self.open.pop() {
+        while let Some((_, Reverse(number))) = self.unassigned.pop() {
             let variable = &self.variables[number as usize];
             if variable.holds.is_some() {
                 continue;
             }
             let rank = |vertex: u32| self.topology.rank(vertex);
+            // A plain choice is tried as false first.
             let holds = variable.pair.is_some_and(|it| rank(it.0) < rank(it.1));
             let edges = self.topology.added();
-            let length = self.trail.len();
-            self.decisions.push(Decision { length, edges });
-            self.assume(2 * number + u32::from(!holds), NONE);
+            let trail_length = self.trail.len();
+            self.decisions.push(Decision {
+                trail_length,
+                edges,
+            });
+            self.assign(2 * number + u32::from(!holds), NO_CLAUSE);
             return true;
         }
         false
@@ -317,11 +331,11 @@ impl SatSolver {
     /// Draws all conclusions from the trail. Returns a clause that cannot hold, if there is one.
     fn propagate(&mut self) -> Option<u32> {
         while let Some(&literal) = self.trail.get(self.propagated) {
-            // If the edge would close a cycle, `way` is the rest of that cycle.
+            // If the edge would close a cycle, `path` is the rest of that cycle.
             if let Some((from, to)) = self.edge(literal)
-                && let Err(way) = self.topology.add(from, to, literal)
+                && let Err(path) = self.topology.add(from, to, literal)
             {
-                return Some(self.cycle_clause(literal, from, to, &way));
+                return Some(self.cycle_clause(literal, from, to, &path));
             }
             self.propagated += 1;
             if let Some(conflict) = self.visit_watches(not(literal)) {
@@ -331,27 +345,33 @@ impl SatSolver {
         None
     }
 
-    /// Stores the clause that forbids a cycle.
-    fn cycle_clause(&mut self, closing: Literal, from: u32, to: u32, way: &[HalfEdge]) -> u32 {
+    /// Stores the clause that forbids a cycle, for `analyze` and `blamed`. The clause needs no
+    /// watches, because the graph would find the same cycle again.
+    fn cycle_clause(&mut self, closing: Literal, from: u32, to: u32, path: &[HalfEdge]) -> u32 {
         let mut literals = vec![not(closing)];
         // `due_to` is the literal that added an edge. The graph's own edges are `FIXED`, and have
         // none.
-        let due = way.iter().filter(|way| way.due_to != FIXED);
-        literals.extend(due.map(|way| not(way.due_to)));
-        let vertices = way.iter().map(|way| way.vertex).chain([from, to]).collect();
+        let added = path.iter().filter(|edge| edge.due_to != FIXED);
+        literals.extend(added.map(|edge| not(edge.due_to)));
+        let vertices = path
+            .iter()
+            .map(|edge| edge.vertex)
+            .chain([from, to])
+            .collect();
         self.store_clause(literals, ClauseOrigin::Cycle(vertices))
     }
 
     /// Visits the clauses that watch a literal which has become false. Returns a clause that cannot
     /// hold, if there is one.
-    fn visit_watches(&mut self, gone: Literal) -> Option<u32> {
-        let mut waiting = std::mem::take(&mut self.watches[gone as usize]);
+    fn visit_watches(&mut self, falsified: Literal) -> Option<u32> {
+        let mut watchers = std::mem::take(&mut self.watches[falsified as usize]);
         let mut conflict = None;
-        let mut place = 0;
-        while place < waiting.len() && conflict.is_none() {
-            let number = waiting[place];
+        let mut index = 0;
+        while index < watchers.len() && conflict.is_none() {
+            let number = watchers[index];
             let mut literals = std::mem::take(&mut self.clauses[number as usize].literals);
-            if literals[0] == gone {
+            // The first two literals are the watched ones. Make the false one the second.
+            if literals[0] == falsified {
                 literals.swap(0, 1);
             }
 
@@ -364,9 +384,9 @@ impl SatSolver {
             if let Some(at) = other {
                 literals.swap(1, at);
                 self.watches[literals[1] as usize].push(number);
-                waiting.swap_remove(place);
+                watchers.swap_remove(index);
             } else {
-                place += 1;
+                index += 1;
             }
             self.clauses[number as usize].literals = literals;
 
@@ -375,10 +395,10 @@ impl SatSolver {
                 _ if other.is_some() => {}
                 Some(true) => {}
                 Some(false) => conflict = Some(number),
-                None => self.assume(first, number),
+                None => self.assign(first, number),
             }
         }
-        self.watches[gone as usize] = waiting;
+        self.watches[falsified as usize] = watchers;
         conflict
     }
 
@@ -392,11 +412,11 @@ impl SatSolver {
             .unwrap_or(0);
         // A conflict that depends on no decision refutes the clauses.
         if level == 0 {
-            self.broken = Some(conflict);
+            self.refuting_clause = Some(conflict);
             return;
         }
 
-        // The conflict can be older than the last decision.
+        // `analyze` needs a trail that ends at the level of the conflict.
         self.backtrack(level);
         let LearnedClause {
             mut literals,
@@ -404,12 +424,12 @@ impl SatSolver {
         } = self.analyze(conflict, level);
 
         // The second watch is the literal that was assigned last among the others.
-        let second = (1..literals.len()).max_by_key(|&place| self.level_of(literals[place]));
-        let back = second.map_or(0, |place| self.level_of(literals[place]));
-        if let Some(place) = second {
-            literals.swap(1, place);
+        let second = (1..literals.len()).max_by_key(|&index| self.level_of(literals[index]));
+        let backjump_level = second.map_or(0, |index| self.level_of(literals[index]));
+        if let Some(index) = second {
+            literals.swap(1, index);
         }
-        self.backtrack(back);
+        self.backtrack(backjump_level);
         let number = self.store_clause(literals, origin);
         self.watch_clause(number);
     }
@@ -424,7 +444,7 @@ impl SatSolver {
         let mut literals = vec![0];
         let mut left_in_level = 0;
         let mut clause = conflict;
-        let mut place = self.trail.len();
+        let mut index = self.trail.len();
 
         loop {
             from.push(clause);
@@ -435,7 +455,7 @@ impl SatSolver {
                 }
                 let variable = &mut self.variables[number as usize];
                 // Late conflicts weigh more.
-                variable.weight += self.conflicts;
+                variable.activity += self.conflicts;
                 match variable.level {
                     0 => facts.push(number),
                     same if same == level => left_in_level += 1,
@@ -444,15 +464,15 @@ impl SatSolver {
             }
 
             // Find the latest literal on the trail that takes part in the conflict.
-            place -= 1;
-            while !seen.contains(&(self.trail[place] / 2)) {
-                place -= 1;
+            index -= 1;
+            while !seen.contains(&(self.trail[index] / 2)) {
+                index -= 1;
             }
-            let latest = self.trail[place];
+            let latest = self.trail[index];
             left_in_level -= 1;
             if left_in_level == 0 {
                 literals[0] = not(latest);
-                let origin = ClauseOrigin::Learned(from, facts);
+                let origin = ClauseOrigin::Learned { from, facts };
                 return LearnedClause { literals, origin };
             }
             clause = self.variables[latest as usize / 2].reason;
@@ -465,16 +485,21 @@ impl SatSolver {
 
     /// Takes back all decisions after the first `level` ones.
     fn backtrack(&mut self, level: u32) {
-        let Some(&Decision { length, edges }) = self.decisions.get(level as usize) else {
+        let Some(&Decision {
+            trail_length,
+            edges,
+        }) = self.decisions.get(level as usize)
+        else {
             return;
         };
-        for literal in self.trail.drain(length..) {
+        for literal in self.trail.drain(trail_length..) {
             let variable = &mut self.variables[literal as usize / 2];
             variable.holds = None;
-            self.open.push((variable.weight, Reverse(literal / 2)));
+            self.unassigned
+                .push((variable.activity, Reverse(literal / 2)));
         }
         self.topology.truncate(edges);
         self.decisions.truncate(level as usize);
-        self.propagated = self.propagated.min(length);
+        self.propagated = self.propagated.min(trail_length);
     }
 }

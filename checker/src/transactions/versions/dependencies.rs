@@ -18,9 +18,14 @@
 //! reader --rw--/            \--on--> writer
 //! ```
 //!
-//! Each end of an edge is a `TxnOp`: a transaction, and the `place` (index) of the read or write
-//! that causes the edge, or `NOWHERE`. Only *sound* reads give edges: those whose version is known
-//! and possible.
+//! `relate_all` adds the edges that are certain. It calls `relate_list` or `relate_register` for
+//! each key, and these leave the junctions to `precede`. `relate_guessed` adds a guess for the
+//! unknown orders too.
+//!
+//! Each end of an edge is a `TxnOp`: a transaction, and the `place` (index in the history) of the
+//! read or write that causes the edge, or `NOWHERE`. Only *sound* reads give edges: those whose
+//! version is known and possible. A transaction *took effect* if it committed, or if its outcome is
+//! unknown and one of its writes was read.
 
 use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
 use crate::sort::sort_by_u64;
@@ -30,7 +35,8 @@ use crate::transactions::graph::{
 use crate::transactions::level::{ExtraOrder, Level};
 
 impl VersionIndex<'_> {
-    /// Builds the dependency graph.
+    /// Builds the dependency graph. `keeps_to` says whether it gets edges for session order or real
+    /// time too.
     pub(in super::super) fn graph(&self, keeps_to: ExtraOrder) -> TxnGraph {
         EdgeSink::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
@@ -57,8 +63,8 @@ impl VersionIndex<'_> {
     /// Orders the writers of a key whose order is unknown by the time of their commits.
     fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
         let is_list = self.all.is_list(key);
-        // Reads show the order of a list's appends, except those that were never read. In a
-        // register, the last write of every transaction needs a place.
+        // Reads show the order of a list's appends, so guess only for those that were never read.
+        // For a register, guess for each transaction's last write to it (`is_final`).
         let mut writers = self.writers(key, &|write| {
             if is_list {
                 !write.is_read
@@ -77,7 +83,8 @@ impl VersionIndex<'_> {
             return;
         }
 
-        // Each read of a register missed the version that is guessed to be next.
+        // Each read of a register missed the version that is guessed to be next. Reads of the
+        // initial version already precede all writers, by `relate_register`.
         // `ranks` maps each writing transaction to its index in `writers`.
         let mut ranks: Vec<(u32, usize)> = writers.iter().map(txn_of).zip(0..).collect();
         ranks.sort_unstable();
@@ -124,6 +131,7 @@ impl VersionIndex<'_> {
         }
     }
 
+    /// Adds the edges of a list. Its longest read shows the `order` of the appends in it.
     fn relate_list(&self, key: u32, sink: &mut EdgeSink) {
         let order = &self.keys[key as usize].order;
         for pair in order.windows(2) {
@@ -131,50 +139,58 @@ impl VersionIndex<'_> {
         }
 
         // The reads that saw the last known version.
-        let mut last = Vec::new();
+        let mut last_reads = Vec::new();
         let reads = self.reads[self.reads_of(key)].iter();
         for read in reads.filter(|read| read.is_sound) {
             let op = (read.txn, read.place);
             if read.version != INITIAL {
                 self.add_edge(sink, WR, self.write_op(read.version), op);
             }
+            // A read of `length` elements missed the append at that index.
             match order.get(read.length as usize) {
                 Some(&next) => self.add_edge(sink, RW, op, self.write_op(next)),
-                None => last.push(op),
+                None => last_reads.push(op),
             }
         }
 
         // Appends that no transaction read come after that version, in an unknown order.
         let unread = self.unread_appends(key);
-        let wrote = order.last().map(|&it| self.write_op(it));
-        self.precede(sink, wrote, &last, &unread);
+        let last_write = order.last().map(|&it| self.write_op(it));
+        self.precede(sink, last_write, &last_reads, &unread);
     }
 
+    /// Adds the edges of a register. A read shows only one version, so little is known about their
+    /// order: the initial version comes first, and a transaction's write comes after the version
+    /// that it read.
     fn relate_register(&self, key: u32, sink: &mut EdgeSink) {
         let reads = self.reads[self.reads_of(key)].iter();
         let mut reads: Vec<&KeyRead> = reads.filter(|read| read.is_sound).collect();
         // Sort by version. Adding 1 wraps `INITIAL` round to the front.
         sort_by_u64(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
-        for same in reads.chunk_by(|one, other| one.version == other.version) {
-            let readers: Vec<TxnOp> = same.iter().map(|read| (read.txn, read.place)).collect();
+        for version_reads in reads.chunk_by(|one, other| one.version == other.version) {
+            let readers: Vec<TxnOp> = version_reads
+                .iter()
+                .map(|read| (read.txn, read.place))
+                .collect();
             // The initial version precedes every write.
-            if same[0].version == INITIAL {
+            if version_reads[0].version == INITIAL {
                 let writers = self.writers(key, &|write| write.is_final);
                 self.precede(sink, None, &readers, &writers);
                 continue;
             }
 
-            let version = self.write_op(same[0].version);
+            let version = self.write_op(version_reads[0].version);
             for &reader in &readers {
                 self.add_edge(sink, WR, version, reader);
             }
 
-            let updating = same.iter().filter(|read| read.updates);
+            // Find the writes of the transactions that read this version and then wrote the key.
+            let updating = version_reads.iter().filter(|read| read.updates);
             let writers = updating.filter_map(|read| self.final_write(key, read.txn));
             let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
             writers.dedup_by_key(|&mut (txn, _)| txn);
-            // If exactly one reader of the version also wrote the key, its write is a known
-            // successor.
+            // A single such write needs no junction. Other writes may lie between the version and
+            // that write, but the edges only say that it comes later.
             if let [writer] = writers[..] {
                 self.add_edge(sink, WW, version, writer);
                 for &reader in &readers {
@@ -197,8 +213,13 @@ impl VersionIndex<'_> {
         self.took_effect[txn_of(op) as usize]
     }
 
-    /// Puts the `write` and the `reads` of a version before the writes of all `later` ones. `write`
-    /// is `None` for the initial version. Both lists are sorted by transaction.
+    /// Puts the `write` and the `reads` of a version before all `later` writes, which follow the
+    /// version in an unknown order. `write` is `None` for the initial version. Both lists are
+    /// sorted by transaction.
+    ///
+    /// Say that T1 and T2 read the version, and T2 and T3 write later. T1 precedes T2 and T3,
+    /// through one junction. T2 is an *updater*: a reader that is also a later writer. It must
+    /// precede T3 but not itself, so `precede_as_updaters` gives it other edges.
     fn precede(&self, sink: &mut EdgeSink, write: Option<TxnOp>, reads: &[TxnOp], later: &[TxnOp]) {
         if later.is_empty() {
             return;
@@ -209,7 +230,7 @@ impl VersionIndex<'_> {
         let is_later_writer = |op: &TxnOp| later.binary_search_by_key(&txn_of(op), txn_of).is_ok();
         let junction = sink.add_junction();
         match write.filter(|op| self.has_effect(op)) {
-            // The version was an intermediate one, so its writer has a later version too. Give it
+            // The version's writer wrote the key again, and so is a later writer itself. Give it
             // direct edges to the others.
             Some(write) if is_later_writer(&write) => {
                 let others = later.iter().filter(|other| txn_of(other) != txn_of(&write));
@@ -219,7 +240,6 @@ impl VersionIndex<'_> {
             None => {}
         }
 
-        // An *updater* read the version, and is also a later writer.
         let (mut updaters, readers): (Vec<TxnOp>, Vec<TxnOp>) =
             reads.iter().partition(|op| is_later_writer(op));
         updaters.dedup_by_key(|&mut (txn, _)| txn);
@@ -265,7 +285,16 @@ impl VersionIndex<'_> {
     }
 
     /// Puts the read of each updater before the writes of all other updaters. One chain of
-    /// junctions in each direction keeps the number of edges linear.
+    /// junctions in each direction keeps the number of edges linear. This is the forward chain for
+    /// the updaters A, B and C. Each read reaches the writes to its left, and never its own:
+    ///
+    /// ```text
+    /// read of B         read of C
+    ///     | rw              | rw
+    /// junction <--on--- junction <--on--- junction
+    ///     | on              | on              | on
+    /// write of A        write of B        write of C
+    /// ```
     fn precede_each_other(&self, sink: &mut EdgeSink, updaters: &[TxnOp], later: &[TxnOp]) {
         let write_of = |txn: u32| later[later.partition_point(|op| txn_of(op) < txn)];
         for is_forward in [true, false] {

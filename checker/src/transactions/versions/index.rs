@@ -4,6 +4,9 @@
 //! transaction appends 3 to a list and then reads it. If it reads `[1, 2, 3]`, it saw `[1, 2]` from
 //! others. If it reads `[1, 2]`, it missed its own append, which is an `internal` anomaly.
 //!
+//! Two reads of a key that saw different writes of others are an `internal` anomaly too. Only the
+//! levels from read atomic upwards forbid these anomalies.
+//!
 //! A *micro-operation* is one read or write of a transaction. Its *place* is its index among all
 //! micro-operations of the history. The modules `lists` and `registers` later work out which write
 //! each read returned.
@@ -37,6 +40,7 @@ impl<'a> VersionIndex<'a> {
         versions
     }
 
+    /// Fills `writes` and `keys` with the writes of all transactions, whatever their outcome.
     fn collect_writes(&mut self) {
         let all = self.all;
         let writes = (0..all.txns.len() as u32).flat_map(|txn| {
@@ -70,8 +74,8 @@ impl<'a> VersionIndex<'a> {
             }
         }
 
-        // Each key stores the index at which its writes begin. `begins` has one more entry, which
-        // marks the end of the last key.
+        // The writes of key `k` are `self.writes[keys[k].writes..keys[k + 1].writes]`. So `keys`
+        // has one entry more than there are keys. `collect_reads` does the same for reads.
         let key = |writes| KeyVersions {
             writes,
             ..KeyVersions::default()
@@ -80,11 +84,12 @@ impl<'a> VersionIndex<'a> {
         self.writes = writes;
     }
 
+    /// Fills `reads` with the reads of the committed transactions.
     fn collect_reads(&mut self) {
         let mut reads = Vec::new();
         for txn in 0..self.all.txns.len() as u32 {
             if self.has_fate(TxnOutcome::Committed, txn) {
-                self.read_by(txn, &mut reads);
+                self.add_reads_of(txn, &mut reads);
             }
         }
         let (begins, reads) =
@@ -96,13 +101,13 @@ impl<'a> VersionIndex<'a> {
     }
 
     /// Adds the reads of a transaction, and checks them against its own earlier operations.
-    fn read_by(&mut self, txn: u32, reads: &mut Vec<KeyRead>) {
+    fn add_reads_of(&mut self, txn: u32, reads: &mut Vec<KeyRead>) {
         let all = self.all;
         let begin = reads.len();
         let mut by_key: FxHashMap<u32, KeyUse> = FxHashMap::default();
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
-            let seen = match all.does(place) {
+            let result = match all.does(place) {
                 MicroEffect::Writes(value) => {
                     // In a register, a write of nil means the initial value. An element of a list
                     // is taken as it is.
@@ -118,11 +123,11 @@ impl<'a> VersionIndex<'a> {
                 // means just that.
                 MicroEffect::Reads(ReadResult::Unknown) => continue,
                 MicroEffect::Reads(ReadResult::Nothing) if self.nil == Nil::Unknown => continue,
-                MicroEffect::Reads(seen) => seen,
+                MicroEffect::Reads(result) => result,
             };
 
             let key_use = by_key.entry(key).or_default();
-            let is_consistent = match self.view_of_others(key, place, seen, &key_use.written) {
+            let is_consistent = match self.view_of_others(key, place, result, &key_use.written) {
                 ReadView::Others { length } => {
                     // `lists` and `registers` fill in `version` and `is_sound` later.
                     let read = KeyRead {
@@ -156,7 +161,7 @@ impl<'a> VersionIndex<'a> {
         &self,
         key: u32,
         place: u32,
-        seen: ReadResult<'_>,
+        result: ReadResult<'_>,
         written: &[Atom],
     ) -> ReadView {
         if !self.all.is_list(key) {
@@ -167,7 +172,7 @@ impl<'a> VersionIndex<'a> {
             };
         }
 
-        match seen {
+        match result {
             ReadResult::List(list) if list.ends_with(written) => ReadView::Others {
                 length: list.len() - written.len(),
             },
@@ -179,13 +184,13 @@ impl<'a> VersionIndex<'a> {
     /// Adds a read, unless it only repeats the last one. Returns false if it differs from its
     /// transaction's first read of the key.
     fn add_read(&self, read: KeyRead, key_use: &mut KeyUse, reads: &mut Vec<KeyRead>) -> bool {
-        let Some(first) = key_use.read else {
-            key_use.read = Some(reads.len());
+        let Some(first) = key_use.first_read else {
+            key_use.first_read = Some(reads.len());
             reads.push(read);
             return true;
         };
 
-        // Keep a repeated read if a read of another key came in between. That read may have made
+        // Drop only a direct repetition. If a read of another key came in between, it may have made
         // another transaction visible, whose write to this key the repeated read must then see.
         if reads
             .last()
@@ -243,7 +248,8 @@ enum ReadView {
 /// The operations of one transaction on a key so far.
 #[derive(Default)]
 struct KeyUse {
-    /// The position of the transaction's first indexed read of the key.
-    read: Option<usize>,
+    /// The index of the transaction's first read of the key, in the list that `add_read` fills.
+    first_read: Option<usize>,
+    /// The values that the transaction has written or appended to the key, in order.
     written: SmallVec<[Atom; 2]>,
 }

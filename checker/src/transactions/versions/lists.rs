@@ -10,9 +10,11 @@
 //! A transaction also sees its own earlier appends, at the end of the list. Those are already cut
 //! off: `read.length` and `list_seen` cover only what came before them.
 //!
-//! An append, and so a version, is identified by its index in `self.writes`. Its `position` is its
-//! index in the list, and its `place` is its index among all reads and writes of the history. In
-//! the message of an anomaly, T1 and T2 stand for the entries of `named`.
+//! An append, and so a version, is identified by its index in `self.writes`. Two of its fields
+//! locate it: `position` is its index in the list, and `place` its index among all reads and writes
+//! of the history.
+//!
+//! An anomaly comes with a list of transactions, `named`. Its message calls them T1 and T2.
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use tribunal_histories::transactions::TxnOutcome;
@@ -30,7 +32,7 @@ impl VersionIndex<'_> {
             return Ok(());
         };
 
-        let order = self.order_shown(&longest, &by_value);
+        let order = self.check_appends_in(&longest, &by_value);
         for (position, &append) in (0..).zip(&order) {
             self.writes[append as usize].position = position;
         }
@@ -63,16 +65,16 @@ impl VersionIndex<'_> {
 
     /// Reports the reads that are not a prefix of the longest one.
     fn find_forks(&mut self, longest: &KeyRead, by_value: &ByValue) {
-        let all_seen = self.list_seen(longest);
+        let longest_list = self.list_seen(longest);
         for index in self.reads_of(longest.key) {
             let read = self.reads[index];
-            let seen = self.list_seen(&read);
+            let list = self.list_seen(&read);
             // To save memory, the history stores a list that is a prefix of another as a slice of
             // it. So most reads begin at the same address as the longest one, and need no
             // comparison.
-            if seen.as_ptr() != all_seen.as_ptr() && !all_seen.starts_with(seen) {
+            if list.as_ptr() != longest_list.as_ptr() && !longest_list.starts_with(list) {
                 // The fork may contain anomalies of its own.
-                self.order_shown(&read, by_value);
+                self.check_appends_in(&read, by_value);
                 self.report_fork(&read, longest);
             }
         }
@@ -82,11 +84,11 @@ impl VersionIndex<'_> {
     fn assign_versions(&mut self, key: u32, order: &[u32]) {
         for index in self.reads_of(key) {
             let mut read = self.reads[index];
-            let ends_with = (read.length as usize).checked_sub(1);
-            read.version = ends_with.map_or(INITIAL, |index| order[index]);
+            let last_position = (read.length as usize).checked_sub(1);
+            read.version = last_position.map_or(INITIAL, |position| order[position]);
             // Only a reader that also appends to the list can have seen an append of its own.
             let future_append = if read.updates {
-                self.own_write_seen(&read)
+                self.future_append_in(&read)
             } else {
                 None
             };
@@ -99,9 +101,10 @@ impl VersionIndex<'_> {
     /// Returns an append of the reader's own transaction that the read saw before it was made.
     /// `read.length` excludes the transaction's earlier appends, so any of its own within that
     /// length must be a later one.
-    fn own_write_seen(&self, read: &KeyRead) -> Option<u32> {
+    fn future_append_in(&self, read: &KeyRead) -> Option<u32> {
         let range = self.writes_of(read.key);
         let writes = &self.writes[range.clone()];
+        // The appends to a key are sorted by their transaction.
         let first = writes.partition_point(|write| write.txn < read.txn);
         let own_appends = writes[first..].iter().take_while(|it| it.txn == read.txn);
         let mut own_appends = (range.start + first..).zip(own_appends);
@@ -110,20 +113,24 @@ impl VersionIndex<'_> {
         Some(append as u32)
     }
 
-    /// Returns the appends that a read shows, and reports the anomalies among them.
-    fn order_shown(&mut self, read: &KeyRead, by_value: &ByValue) -> Vec<u32> {
+    /// Returns the append of each element in a read's list, and reports these anomalies:
+    ///
+    /// - Nobody appended the element, or the list has it twice.
+    /// - Its transaction was aborted.
+    /// - The earlier appends of its transaction do not all precede it.
+    fn check_appends_in(&mut self, read: &KeyRead, by_value: &ByValue) -> Vec<u32> {
         let (all, key) = (self.all, read.key);
-        let seen = self.list_seen(read);
-        let mut order = Vec::with_capacity(seen.len());
-        let mut listed: FxHashSet<u32> = FxHashSet::default();
-        let mut counts: FxHashMap<u32, u32> = FxHashMap::default();
-        for &value in seen {
+        let list = self.list_seen(read);
+        let mut order = Vec::with_capacity(list.len());
+        let mut appends_so_far: FxHashSet<u32> = FxHashSet::default();
+        let mut appends_by_txn: FxHashMap<u32, u32> = FxHashMap::default();
+        for &value in list {
             let Some(&append) = by_value.get(&value) else {
                 self.is_broken = true;
                 self.report_garbage(key, read.txn, value);
                 continue;
             };
-            if !listed.insert(append) {
+            if !appends_so_far.insert(append) {
                 self.is_broken = true;
                 let named = &[read.txn];
                 self.findings.add(Anomaly::DuplicateElements, named, &|| {
@@ -145,7 +152,7 @@ impl VersionIndex<'_> {
             if write.ordinal == 0 && write.is_final {
                 continue;
             }
-            let count = counts.entry(write.txn).or_default();
+            let count = appends_by_txn.entry(write.txn).or_default();
             if *count != write.ordinal {
                 let named = &[read.txn, write.txn];
                 self.findings.add(Anomaly::IncompatibleOrder, named, &|| {
@@ -185,17 +192,18 @@ impl VersionIndex<'_> {
         let Some(first_aborted) = order.iter().position(|append| is_aborted(&append)) else {
             return;
         };
-        let after = order[first_aborted..]
-            .iter()
-            .find(|append| !is_aborted(append));
-        let Some(&after) = after else { return };
-        let [before, after] =
-            [order[first_aborted], after].map(|append| self.writes[append as usize]);
+        let mut from_aborted_on = order[first_aborted..].iter();
+        let Some(&first_dirty) = from_aborted_on.find(|append| !is_aborted(append)) else {
+            return;
+        };
+
+        let [aborted, dirty] =
+            [order[first_aborted], first_dirty].map(|append| self.writes[append as usize]);
         let all = self.all;
-        let named = &[after.txn, before.txn];
+        let named = &[dirty.txn, aborted.txn];
         self.findings.add(Anomaly::DirtyUpdate, named, &|| {
-            let name = all.name(all.micros[before.place as usize].key);
-            let [before, after] = [before, after].map(|write| show_write(all, write.place));
+            let name = all.name(all.micros[aborted.place as usize].key);
+            let [before, after] = [aborted, dirty].map(|write| show_write(all, write.place));
             format!("T1 appended {after} to key {name} after {before}, which is from T2, and T2 was aborted")
         });
     }

@@ -1,14 +1,23 @@
-//! Guesses a total order of the transactions that agrees with all known edges. The check of
-//! visibility (the parent module) uses it to narrow down the writes that a read may have missed.
+//! Guesses a total order of the transactions that agrees with all known edges. The *rank* of a
+//! transaction is its index in that order.
+//!
+//! The parent module checks that no read misses a write of a transaction that is visible to the
+//! reader. The guess narrows down the writes to look at. Take this order, for a register x:
+//!
+//! ```text
+//! rank   0             1             2             3            4
+//!        T0 writes 5   T1 writes 6   T2 writes 7   T3 reads 6   T4 writes 8
+//! ```
+//!
+//! The read cannot have missed the write of T0, which the guess makes older than the 6 that it
+//! returned. T4 cannot be visible to T3, because the known edges would then put it before T3. So
+//! only the writes between the writer and the reader need a check: here, that of T2.
 //!
 //! The guess stays close to the order of the history, because most stores write their registers in
-//! that order. If the guess has no other write between a read and its version, that read needs no
-//! further check. So only the few reads that the guess puts after a newer write cost anything.
+//! that order. Most reads then have no such write, and cost nothing.
 //!
-//! A list needs no guess for its versions, because its reads show their order. A read of a list has
+//! The appends to a list need no guess, because its reads show their order. A read of a list has
 //! missed the next element, if there is one, and every append that no transaction read.
-//!
-//! The *rank* of a transaction is its index in the guessed order.
 
 use tribunal_histories::transactions::Transactions;
 
@@ -23,27 +32,30 @@ pub(super) struct TotalOrder {
     pub(super) vertices: Vec<u32>,
     /// By vertex, its rank.
     ranks: Vec<u32>,
-    /// All writes, key by key, as `(rank, index in versions.writes)`. Those of a register are
-    /// sorted. Only a transaction that took effect gives its rank to a write, and only to its last
-    /// write of the key. The other writes have `NOWHERE`, and sort last.
+    /// All writes, as `(rank, index in versions.writes)`. Those of one key have the same range here
+    /// as in `versions.writes`, and for a register they are sorted by rank.
+    ///
+    /// The rank is that of the writer. It is `NOWHERE`, which sorts last, if no other transaction
+    /// has to see the write: its transaction took no effect, or wrote the key again.
     writes: Vec<(u32, u32)>,
     /// By key, the lowest rank of a transaction with an append that no transaction read, or
     /// `NOWHERE`.
-    unread: Vec<u32>,
+    first_unread_append: Vec<u32>,
 }
 
 impl TotalOrder {
     /// Guesses an order that agrees with the edges of the kinds `along`; `None` if they have a
-    /// cycle. The first of the `graphs` has the known dependencies, and the second has the order of
-    /// writes that was inferred so far.
+    /// cycle. `known` has the dependencies that the history shows. `implied` has the order of
+    /// writes that the parent module has inferred so far. `versions` is the index of all reads and
+    /// writes.
     pub(super) fn new(
         versions: &VersionIndex<'_>,
-        graphs: [&BareGraph; 2],
+        [known, implied]: [&BareGraph; 2],
         along: EdgeMask,
     ) -> Option<Self> {
-        let order = stable_order(&recorded_order(versions.all), &graphs, along);
+        let order = stable_order(&recorded_order(versions.all), &[known, implied], along);
         // The sort leaves out the vertices of a cycle.
-        if order.len() < graphs[0].vertices() as usize {
+        if order.len() < known.vertices() as usize {
             return None;
         }
 
@@ -51,7 +63,7 @@ impl TotalOrder {
             ranks: positions(&order, order.len()),
             vertices: order,
             writes: Vec::with_capacity(versions.writes.len()),
-            unread: vec![NOWHERE; versions.all.keys.len()],
+            first_unread_append: vec![NOWHERE; versions.all.keys.len()],
         };
         for write in &versions.writes {
             let can_be_seen = write.is_final && versions.took_effect[write.txn as usize];
@@ -67,7 +79,7 @@ impl TotalOrder {
             if versions.all.is_list(key) {
                 let unread = versions.unread_appends(key).into_iter();
                 let first = unread.map(|(txn, _)| total.rank(txn)).min();
-                total.unread[key as usize] = first.unwrap_or(NOWHERE);
+                total.first_unread_append[key as usize] = first.unwrap_or(NOWHERE);
             } else {
                 total.writes[versions.writes_of(key)].sort_unstable();
             }
@@ -79,8 +91,8 @@ impl TotalOrder {
         self.ranks[txn as usize]
     }
 
-    /// Returns the writes of a register that lie between the version that was read and the reader,
-    /// as `(rank, index in versions.writes)`.
+    /// Returns the writes of a register that lie between the write that the read returned (its
+    /// `version`) and the reader, as `(rank, index in versions.writes)`.
     pub(super) fn between(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> &[(u32, u32)] {
         let mut writes = &self.writes[versions.writes_of(read.key)];
         if read.version != INITIAL {
@@ -108,7 +120,7 @@ impl TotalOrder {
         // The read lacks the next element of the list. It also lacks each append that no
         // transaction read, because this read is one of those that did not return it.
         let next = versions.successor(read).map(|write| self.rank(write.txn));
-        let unread = self.unread[read.key as usize];
+        let unread = self.first_unread_append[read.key as usize];
         let first = next.map_or(unread, |next| next.min(unread));
         Some(first).filter(|&first| first < self.rank(read.txn))
     }

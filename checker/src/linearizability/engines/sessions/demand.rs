@@ -4,6 +4,19 @@
 //! A call is *unplaced* until the search has put it into its order. `read -> 1` *needs* the state
 //! 1, `write 2` *supplies* the state 2, and `cas 1 2` does both. A call's `Effect` gives these
 //! states as `needs()` and `leaves()`.
+//!
+//! Suppose that the register holds 1, and these calls are unplaced:
+//!
+//! ```text
+//! 0..5   write 2
+//! 0..5   read -> 1
+//! 7..9   write 1
+//! ```
+//!
+//! The read is a *dependent* of the present state: it ends before any call can supply 1 again. So
+//! placing `write 2` now would *strand* it, and no order could have it any more.
+//!
+//! A call with unknown outcome has `NEVER` as its completion, which is later than any time.
 
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::specification::Effect;
@@ -22,8 +35,9 @@ pub(super) struct Demand {
 /// Calls, sorted by state and then by time.
 struct CallsByState {
     entries: Vec<Entry>,
-    /// For each state, the index of an entry before which all of the state's calls are placed.
-    firsts: Vec<u32>,
+    /// For each state, the index in `entries` at which a look-up begins. All earlier calls of that
+    /// state are placed. Later ones may be placed too.
+    cursors: Vec<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,7 +81,7 @@ impl Demand {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let bytes = |it: &CallsByState| size_of_val(&*it.entries) + size_of_val(&*it.firsts);
+        let bytes = |it: &CallsByState| size_of_val(&*it.entries) + size_of_val(&*it.cursors);
         bytes(&self.needers) + bytes(&self.suppliers)
     }
 
@@ -85,9 +99,9 @@ impl Demand {
         self.needers.unplaced(state, is_placed).map(|it| it.call)
     }
 
-    /// Returns the first of the `dependents` of this state, other than `replacing`. That is the
-    /// call that is about to replace the state; a cas needs the state that it replaces. The search
-    /// asks this before each change, and does not make the change if it would strand a call.
+    /// Returns a call that would be stranded if the call `replacing` changed this state now. That
+    /// is the first of the state's `dependents`. `replacing` itself does not count, although a cas
+    /// needs the state that it replaces.
     pub(super) fn find_stranded(
         &mut self,
         state: StateId,
@@ -103,8 +117,8 @@ impl Demand {
     }
 
     /// Returns the unplaced calls that need this state, and end before any other call can supply it
-    /// again. They must all be placed before the state changes. A search on several keys follows
-    /// what they wait for, to find deadlocks.
+    /// again. They must all be placed before the state changes. A search on several keys uses
+    /// this to find deadlocks: a write waits for these calls, and they may wait for other keys.
     pub(super) fn dependents(
         &mut self,
         state: StateId,
@@ -136,10 +150,10 @@ impl Demand {
     pub(super) fn restore(&mut self, object: &Object, call: Call) {
         let effect = object.effect(call.class);
         if let Some(state) = effect.needs() {
-            self.needers.go_back(state, call.completed);
+            self.needers.rewind(state, call.completed);
         }
         if let Some(state) = effect.leaves() {
-            self.suppliers.go_back(state, call.invoked);
+            self.suppliers.rewind(state, call.invoked);
         }
     }
 }
@@ -148,35 +162,34 @@ impl CallsByState {
     fn new(mut entries: Vec<Entry>) -> CallsByState {
         entries.sort_unstable();
         let states = entries.last().map_or(0, |it| it.state as usize + 1);
-        let mut firsts = vec![entries.len() as u32; states];
-        for (place, entry) in entries.iter().enumerate().rev() {
-            firsts[entry.state as usize] = place as u32;
+        let mut cursors = vec![entries.len() as u32; states];
+        for (index, entry) in entries.iter().enumerate().rev() {
+            cursors[entry.state as usize] = index as u32;
         }
-        CallsByState { entries, firsts }
+        CallsByState { entries, cursors }
     }
 
     /// Returns the unplaced calls of a state, earliest first.
     fn unplaced(&mut self, state: StateId, is_placed: &[bool]) -> impl Iterator<Item = Entry> {
-        let is_done = move |it: &Entry| is_placed[it.call as usize];
+        let is_call_placed = move |it: &Entry| is_placed[it.call as usize];
         let mut rest: &[Entry] = &[];
-        if let Some(first) = self.firsts.get_mut(state as usize) {
-            // Move the start past the placed calls, so that later look-ups skip them.
-            let done = self.entries[*first as usize..].iter();
-            *first += done
-                .take_while(|it| it.state == state && is_done(it))
-                .count() as u32;
-            rest = &self.entries[*first as usize..];
+        if let Some(cursor) = self.cursors.get_mut(state as usize) {
+            // Move the cursor past the placed calls, so that later look-ups skip them.
+            let from_cursor = self.entries[*cursor as usize..].iter();
+            let placed = from_cursor.take_while(|it| it.state == state && is_call_placed(it));
+            *cursor += placed.count() as u32;
+            rest = &self.entries[*cursor as usize..];
         }
 
         let of_state = rest.iter().take_while(move |it| it.state == state);
-        of_state.filter(move |it| !is_done(it)).copied()
+        of_state.filter(move |it| !is_call_placed(it)).copied()
     }
 
-    /// Moves the start of a state's entries back, to include all entries from `time` on.
-    fn go_back(&mut self, state: StateId, time: u32) {
-        let first = &mut self.firsts[state as usize];
-        let earlier = self.entries[..*first as usize].iter().rev();
-        let later = earlier.take_while(|it| it.state == state && it.time >= time);
-        *first -= later.count() as u32;
+    /// Moves the cursor of a state back, to include all its entries from `time` on.
+    fn rewind(&mut self, state: StateId, time: u32) {
+        let cursor = &mut self.cursors[state as usize];
+        let skipped = self.entries[..*cursor as usize].iter().rev();
+        let to_include = skipped.take_while(|it| it.state == state && it.time >= time);
+        *cursor -= to_include.count() as u32;
     }
 }

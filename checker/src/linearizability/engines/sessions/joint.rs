@@ -3,7 +3,8 @@
 //!
 //! Linearizability is normally local, so keys need no joint order. But if a coarse clock gives
 //! calls the same time, only their *sessions* (processes) order them, and a session spans keys.
-//! Here each key has an order, but x needs B to be ahead, and y needs A:
+//! Below, each key by itself has an order, with the read before the write. But each session writes
+//! before it reads, so together these orders form a cycle:
 //!
 //! ```text
 //! session A: write x=1, read y=nil     all at the same time
@@ -90,18 +91,22 @@ impl SessionSearch {
         (earlier != NONE && !self.is_placed[earlier as usize]).then_some(earlier)
     }
 
-    /// Returns whether some dependent of `write`, which was just placed, can never be placed.
+    /// Returns whether `write`, which was just placed, has a dependent that can never be placed.
+    ///
+    /// This follows a graph of "waits for", starting at the dependents. Each edge holds in every
+    /// order that continues the current one, so undoing the write loses no order. Leaving out an
+    /// edge is safe: the search then finds the dead end by itself.
     pub(super) fn is_deadlocked_after(&mut self, write: u32) -> bool {
-        let locked = self.joint.key_of(write);
+        let locked_key = self.joint.key_of(write);
         let mut dependents = Vec::new();
-        self.add_dependents(locked, NONE, &mut dependents);
+        self.add_dependents(locked_key, NONE, &mut dependents);
         let Some(latest_start) = dependents.iter().map(|it| self.call(*it).invoked).max() else {
             return false;
         };
 
-        // A dependent waits for the unplaced calls on its key that ended before it began. If the
-        // write is in turn, the guide shows that these cause no conflict, because it respects real
-        // time.
+        // A dependent waits for the unplaced calls on its key that ended before it began. Skip
+        // these if the write is in turn. The guide is a valid order of this key, so it shows that
+        // they can be placed.
         let mut awaited = Vec::new();
         let is_out_of_turn = self.awaited_in_guide(write).is_some();
         if is_out_of_turn {
@@ -109,13 +114,13 @@ impl SessionSearch {
             let remaining = self.by_completion[self.now.ended as usize..].iter();
             let earlier = remaining.take_while(|it| self.call(**it).completed < latest_start);
             let nearest = earlier.take(CALLS_VISITED_MAX);
-            awaited.extend(nearest.filter(|it| self.joint.key_of(**it) == locked));
+            awaited.extend(nearest.filter(|it| self.joint.key_of(**it) == locked_key));
         }
 
         // The question is whether the write was placed too soon. Calls that begin after it has
         // ended follow it in every order, so do not examine what they wait for.
-        let horizon = self.call(write).completed;
-        dependents.retain(|it| self.call(*it).invoked <= horizon);
+        let write_end = self.call(write).completed;
+        dependents.retain(|it| self.call(*it).invoked <= write_end);
         // Each dependent also waits for the previous call of its session.
         awaited.extend(dependents.iter().map(|it| self.all.previous[*it as usize]));
 
@@ -126,10 +131,10 @@ impl SessionSearch {
             if call == NONE || self.is_placed[call as usize] || !visited.insert(call) {
                 continue;
             }
-            if self.joint.key_of(call) == locked && self.needs_change(call) {
+            if self.joint.key_of(call) == locked_key && self.needs_change(call) {
                 return true;
             }
-            if self.call(call).invoked <= horizon {
+            if self.call(call).invoked <= write_end {
                 self.add_awaited(call, &mut awaited);
             }
         }

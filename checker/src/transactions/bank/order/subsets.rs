@@ -9,12 +9,24 @@
 //! difference in every account.
 //!
 //! A *move* of the bank's search adds such a set to its order. Until then, a transfer is
-//! *unplaced*.
+//! *unplaced*. A set is a list of classes, with one element for each transfer.
+//!
+//! A transfer of unknown outcome, as after a timeout, may have happened at any later time, or
+//! never. Such transfers pile up, and allow very many sets. So the caller searches twice, and the
+//! second search does not repeat the sets of the first:
+//!
+//! | `effort` | finds the sets with | limits |
+//! |---|---|---|
+//! | `None` | only successful transfers | only `may_run`, the limit on time and memory |
+//! | `Some` | at least one transfer of unknown outcome | also those of the `Effort` |
 
 use super::{BankEvents, BankState, Effort, Money, Transfer};
 use crate::heap_size;
 use crate::linearizability::engines::pending_set::UsedSets;
 use crate::linearizability::limiter::MayRun;
+
+/// The number of steps between two calls of `may_run`.
+const STEPS_PER_LIMIT_CHECK: u32 = 1 << 12;
 
 /// The transfers that a move may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,7 +53,7 @@ impl Supply {
     }
 }
 
-/// The transfers that may be next.
+/// The transfers that the next move can choose from, by class.
 pub(super) struct Available {
     pub(super) classes: Vec<Supply>,
 }
@@ -49,7 +61,8 @@ pub(super) struct Available {
 impl Available {
     /// Collects the transfers that can be placed in a state, except for those of the class
     /// `excluded`. The caller excludes a class if it places a transfer of that class by a move of
-    /// its own.
+    /// its own. `used` has the counts of the placed transfers of unknown outcome, to which
+    /// `state.used` refers.
     pub(super) fn new(
         bank: &BankEvents<'_>,
         state: &BankState,
@@ -106,10 +119,10 @@ impl Available {
     }
 }
 
-/// The change of each account that leads from `held` to `found`.
-pub(super) fn difference(found: &[Money], held: &[Money]) -> Vec<Money> {
-    let pairs = found.iter().zip(held);
-    pairs.map(|(found, held)| found - held).collect()
+/// Returns the change of each account that leads from the balances `before` to those `after`.
+pub(super) fn difference(after: &[Money], before: &[Money]) -> Vec<Money> {
+    let pairs = after.iter().zip(before);
+    pairs.map(|(after, before)| after - before).collect()
 }
 
 /// The range by which an account's balance can still change.
@@ -122,10 +135,11 @@ struct ChangeBounds {
 /// A search for the sets of transfers that make up a difference.
 #[derive(Default)]
 pub(super) struct SubsetSearch<'a> {
-    classes: &'a [Transfer],
-    supply: &'a [Supply],
-    /// The limits of the search. The caller searches twice: first without limits for the sets of
-    /// only successful transfers, and then with limits for the sets that include unknown outcomes.
+    /// By class, its accounts and amount.
+    transfers: &'a [Transfer],
+    /// The classes to decide, in this order.
+    supplies: &'a [Supply],
+    /// Chooses between the two searches in the header, and limits the second.
     effort: Option<Effort>,
     /// By account, the change that is still missing.
     wanted: Vec<Money>,
@@ -136,10 +150,12 @@ pub(super) struct SubsetSearch<'a> {
     /// The classes of the transfers in the current set.
     taken: Vec<usize>,
     /// The number of transfers of unknown outcome in `taken`.
-    unknown: usize,
+    unknown_taken: usize,
+    /// The complete sets so far.
     pub(super) found: Vec<Vec<usize>>,
     /// The bytes that the sets in `found` have on the heap.
     heap: usize,
+    /// The number of calls of `search_from`.
     pub(super) steps: u32,
     /// True if a limit of the effort may have left sets out.
     pub(super) has_skipped: bool,
@@ -150,12 +166,12 @@ pub(super) struct SubsetSearch<'a> {
 impl<'a> SubsetSearch<'a> {
     pub(super) fn new(
         bank: &'a BankEvents<'a>,
-        supply: &'a Available,
+        available: &'a Available,
         effort: Option<Effort>,
     ) -> Self {
         SubsetSearch {
-            classes: &bank.classes,
-            supply: &supply.classes,
+            transfers: &bank.classes,
+            supplies: &available.classes,
             effort,
             ..SubsetSearch::default()
         }
@@ -164,14 +180,14 @@ impl<'a> SubsetSearch<'a> {
     /// Collects in `found` the sets of transfers that change the balances by `wanted`.
     pub(super) fn find(&mut self, wanted: Vec<Money>, may_run: &mut MayRun<'_>) {
         self.bounds = vec![ChangeBounds::default(); wanted.len()];
-        for &supply in self.supply {
-            let transfer = self.classes[supply.class];
+        for &supply in self.supplies {
+            let transfer = self.transfers[supply.class];
             self.widen_bounds(transfer, supply.count() as Money * transfer.amount);
         }
 
         self.unbalanced_accounts = wanted.iter().filter(|&&wanted| wanted != 0).count();
         self.wanted = wanted;
-        if (0..self.wanted.len() as u32).all(|account| self.is_within(account)) {
+        if (0..self.wanted.len() as u32).all(|account| self.can_still_balance(account)) {
             self.search_from(0, may_run);
         }
     }
@@ -180,16 +196,16 @@ impl<'a> SubsetSearch<'a> {
         heap_size::list(&self.found) + self.heap
     }
 
-    /// Decides how many transfers to take of the class at this index in `supply`, and of all later
-    /// classes.
+    /// Decides how many transfers to take of the class at this index in `supplies`, and of all
+    /// later classes.
     fn search_from(&mut self, index: usize, may_run: &mut MayRun<'_>) {
         self.steps += 1;
-        self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
-        let is_spent =
-            |effort: Effort| self.steps > effort.steps || self.found.len() >= effort.sets;
-        let is_enough = self.effort.is_some_and(is_spent);
-        self.has_skipped |= is_enough;
-        if self.is_ended || is_enough {
+        self.is_ended |= self.steps.is_multiple_of(STEPS_PER_LIMIT_CHECK) && !may_run(self.bytes());
+        let is_effort_spent = self
+            .effort
+            .is_some_and(|limit| self.steps > limit.steps || self.found.len() >= limit.sets);
+        self.has_skipped |= is_effort_spent;
+        if self.is_ended || is_effort_spent {
             return;
         }
 
@@ -199,14 +215,14 @@ impl<'a> SubsetSearch<'a> {
         if self.unbalanced_accounts == 0 {
             // The caller's second search must not repeat the sets of its first.
             let wants_unknown = self.effort.is_some();
-            let has_unknown = self.unknown > 0;
+            let has_unknown = self.unknown_taken > 0;
             if has_unknown == wants_unknown {
                 self.heap += heap_size::allocated(size_of_val(&self.taken[..]));
                 self.found.push(self.taken.clone());
             }
             return;
         }
-        if let Some(&supply) = self.supply.get(index) {
+        if let Some(&supply) = self.supplies.get(index) {
             self.try_each_count(supply, index, may_run);
         }
     }
@@ -214,35 +230,41 @@ impl<'a> SubsetSearch<'a> {
     /// Takes none of the transfers of a class, then one, and so on, and then restores the state.
     fn try_each_count(&mut self, supply: Supply, index: usize, may_run: &mut MayRun<'_>) {
         let Supply { class, open, .. } = supply;
-        let transfer @ Transfer { from, to, amount } = self.classes[class];
-        let all = supply.count() as Money * amount;
+        let transfer @ Transfer { from, to, amount } = self.transfers[class];
+        let total = supply.count() as Money * amount;
         // This class is being decided, so it no longer counts towards the bounds.
-        self.widen_bounds(transfer, -all);
+        self.widen_bounds(transfer, -total);
 
-        let (taken, unknown) = (self.taken.len(), self.unknown);
+        let (taken_before, unknown_before) = (self.taken.len(), self.unknown_taken);
         for count in 0..=supply.count() {
             if count > 0 {
+                // The transfer lowers `from` by `amount`, so the other transfers must give that
+                // account so much more.
                 self.add_wanted(from, amount);
                 self.add_wanted(to, -amount);
                 self.taken.push(class);
             }
             // Successful transfers are used first, and then those of unknown outcome.
-            self.unknown = unknown + count.saturating_sub(open);
-            if self.effort.is_some_and(|it| self.unknown > it.unknown) {
+            self.unknown_taken = unknown_before + count.saturating_sub(open);
+            if self
+                .effort
+                .is_some_and(|limit| self.unknown_taken > limit.unknown)
+            {
                 self.has_skipped = true;
-            } else if self.is_within(from) && self.is_within(to) {
+            } else if self.can_still_balance(from) && self.can_still_balance(to) {
                 self.search_from(index + 1, may_run);
             }
         }
 
-        self.add_wanted(from, -all);
-        self.add_wanted(to, all);
-        self.taken.truncate(taken);
-        self.unknown = unknown;
-        self.widen_bounds(transfer, all);
+        self.add_wanted(from, -total);
+        self.add_wanted(to, total);
+        self.taken.truncate(taken_before);
+        self.unknown_taken = unknown_before;
+        self.widen_bounds(transfer, total);
     }
 
-    /// Allows `sum` more to move in the direction of a transfer.
+    /// Allows `sum` more to move in the direction of a transfer. A negative `sum` narrows the
+    /// bounds.
     fn widen_bounds(&mut self, transfer: Transfer, sum: Money) {
         self.bounds[transfer.from as usize].least -= sum;
         self.bounds[transfer.to as usize].most += sum;
@@ -256,7 +278,7 @@ impl<'a> SubsetSearch<'a> {
     }
 
     /// Returns true if the missing change of an account is within its bounds.
-    fn is_within(&self, account: u32) -> bool {
+    fn can_still_balance(&self, account: u32) -> bool {
         let ChangeBounds { least, most } = self.bounds[account as usize];
         (least..=most).contains(&self.wanted[account as usize])
     }
