@@ -47,8 +47,8 @@ pub(super) fn conventions(settings: &Settings) -> anyhow::Result<Conventions> {
         // An exercise states a rate, and limits the messages per operation at that rate. So a run
         // must add no bursts or extra clients.
         has_fixed_load: true,
-        // This would turn on the harsher defaults of the built-in Paxos, Raft, Zab and two-phase
-        // commit.
+        // Only the built-in Paxos, Raft, Zab and two-phase commit are main protocols, which get
+        // harsher defaults.
         is_main_protocol: false,
         counts_from_zero: settings.get("first-node").is_some_and(|name| name == "n0"),
         unused_flag_notes: unused_flags.split_terminator(',').map(why_unused).collect(),

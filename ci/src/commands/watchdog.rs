@@ -2,7 +2,15 @@
 //!
 //! The work checks its limits only between two states. A protocol's handler that never returns, or
 //! one state that fills the memory, escapes them all. So the work runs on its own thread, which is
-//! abandoned in such a case.
+//! abandoned in such a case. The main thread polls it, and gives it up for one of three reasons:
+//!
+//! - `slow_handler`: one call of a handler has run for 10 s. After the time limit, 1 s is enough.
+//! - `overrun`: the work has not ended 30 s after its time limit.
+//! - `memory_excess`: the process uses far more memory than its limit.
+//!
+//! The verdict is then unknown, unless the work has already told `Findings` of a violation.
+//!
+//! These times are counted in polls. Unlike a clock, polls stop while the process is suspended.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -26,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// room for a very busy host.
 const HANDLER_POLLS_MAX: u32 = 100;
 
-/// The number of polls for which one handler may run once the user's time is up.
+/// The number of polls for which one handler may run once the time limit has passed.
 const LATE_HANDLER_POLLS_MAX: u32 = 10;
 
 /// The number of polls that the work gets after its time limit, to shorten a counterexample and to
@@ -36,10 +44,12 @@ const LATE_POLLS_MAX: u32 = 300;
 /// The watchdog tolerates this fraction beyond the memory limit: 8 means an eighth more. A search
 /// stops soon after the limit, but may double a table first.
 const MEMORY_SLACK_DIVISOR: u64 = 8;
+
+/// The least memory that the watchdog tolerates beyond the limit.
 const MEMORY_SLACK_MIN: u64 = 512 << 20;
 
-/// The further memory that is allowed once a violation is known. The work then only looks for a
-/// shorter counterexample, which takes at most half of this.
+/// A second limit on memory: the most by which it may grow once a violation is known. The work then
+/// only looks for a shorter counterexample, which takes at most half of this.
 const MEMORY_AFTER_VIOLATION: u64 = 4 << 30;
 
 /// The stack size of the worker, which equals that of the main thread.
@@ -55,7 +65,8 @@ pub struct Watchdog {
     pub time_limit: Option<Duration>,
     /// The user's limit on memory.
     pub memory: Option<u64>,
-    /// True if the work saves states in files, which takes time and memory beyond its limits.
+    /// True if the work saves states in files, as for a checkpoint. That takes time and memory
+    /// beyond its limits, so only a slow handler ends such work.
     pub uses_files: bool,
 }
 
@@ -66,6 +77,7 @@ pub struct Findings(Arc<SharedFindings>);
 #[derive(Default)]
 struct SharedFindings {
     violation: Mutex<Option<KnownViolation>>,
+    /// True once the work or the watchdog has called `claim_report`.
     has_report: AtomicBool,
 }
 
@@ -74,7 +86,9 @@ struct SharedFindings {
 struct KnownViolation {
     /// The property and the reason, if they are known yet.
     named: Option<(&'static str, String)>,
+    /// The command that shows the violation again.
     repeat: String,
+    /// The memory in use when the violation was found, plus `MEMORY_AFTER_VIOLATION`.
     memory_max: Option<u64>,
 }
 
@@ -95,7 +109,8 @@ impl Findings {
         }
     }
 
-    /// Returns whether the caller may print the report. Only the first one may.
+    /// Returns whether the caller may print the report. The work may end just as the watchdog gives
+    /// it up, so both ask, and only the first gets true.
     pub fn claim_report(&self) -> bool {
         !self.0.has_report.swap(true, Ordering::Relaxed)
     }
@@ -152,12 +167,14 @@ impl Watchdog {
         worker.join().unwrap_or_else(|panic| resume_unwind(panic))
     }
 
+    /// Returns the reason to give up work that has run far past its time limit.
     fn overrun(&self, late_polls: u32) -> Option<String> {
         (late_polls > LATE_POLLS_MAX && !self.uses_files).then(|| {
             "the time limit ended the work within one state; does a property never return?".into()
         })
     }
 
+    /// Returns the reason to give up work that has passed either limit on memory.
     fn memory_excess(&self, findings: &Findings, handlers: &HandlerWatch) -> Option<String> {
         let limit = self.memory.or_else(default_memory_limit);
         let usual = limit.map(|bytes| bytes + MEMORY_SLACK_MIN.max(bytes / MEMORY_SLACK_DIVISOR));
@@ -166,6 +183,7 @@ impl Watchdog {
 
         let used = resident().filter(|bytes| *bytes > most && !self.uses_files)?;
         let ended = format!("the work was ended at {} MiB of memory", used >> 20);
+        // A handler that has run for a while is the likely cause, so name it.
         Some(match handlers.poll(LATE_HANDLER_POLLS_MAX) {
             Some(handler) => format!("{handler}, and {ended}"),
             None => ended,
@@ -211,6 +229,8 @@ impl Watchdog {
     }
 }
 
+/// Returns the reason to give up work that is stuck in a handler. `HandlerWatch::poll` counts one
+/// more poll for each running handler, and describes one that has reached the given number.
 fn slow_handler(handlers: &HandlerWatch, is_late: bool) -> Option<String> {
     let polls = if is_late {
         LATE_HANDLER_POLLS_MAX

@@ -117,7 +117,8 @@ pub fn emit<T: Serialize>(
     }
 }
 
-/// Like [`emit`], for an object that comes before the result. An error can still take the result's place.
+/// Like [`emit`], for an object that comes before the result, as when `tribunal up` announces that
+/// its system is up. If the command fails later, `print_error` still writes its object.
 #[cfg(unix)]
 pub fn emit_first<T: Serialize>(
     format: OutputFormat,
@@ -147,6 +148,7 @@ pub fn print_done<T: Serialize>(
     answer.print(format, |_| text())
 }
 
+/// Builds a JSON object from its fields.
 pub fn object<'a>(fields: impl IntoIterator<Item = (&'a str, impl Serialize)>) -> Value {
     let fields = fields.into_iter();
     fields.map(|(name, value)| (name, json!(value))).collect()
@@ -174,6 +176,7 @@ pub fn print_stderr(words: fmt::Arguments<'_>) {
     let _ = writeln!(io::stderr(), "{words}");
 }
 
+/// Writes a line of text to stdout.
 pub fn print_line(text: &str) -> anyhow::Result<()> {
     write_line(&Screen::render(Screen::of_stdout(), text))
 }

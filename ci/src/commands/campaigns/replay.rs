@@ -66,16 +66,17 @@ pub async fn run_until_failure(
             single::run(plan, FaultSource::Plan, out, leave_running, stop, progress).await?;
 
         // A scenario may ask for fresh nodes in each round. The cluster is then started many times,
-        // and the report is that of its last start. `earlier_rounds` counts the rounds before it.
+        // and the report is that of its last start. `earlier_rounds.met` counts the rounds before
+        // that start in which no `await` step ran out of time.
         rounds += report.earlier_rounds.met as usize + count_rounds(plan, &report);
         let verdict = report.verdict;
         // Keep the first report with the worst verdict.
         if worst.as_ref().is_none_or(|it| it.verdict < verdict) {
             worst = Some(report);
         }
-        // Do not stop after a valid run, even after Ctrl-C: the replay would be valid without
-        // having tried all plans. The next run then ends at once as unknown, and so does the
-        // replay.
+        // Ctrl-C may come just as a run ends as valid. Stopping here would then make the replay
+        // valid, although it has not tried all plans. So go on: the next run ends at once as
+        // unknown, which makes the replay unknown too.
         let was_interrupted = verdict == Conclusion::Unknown && interrupt.is_set();
         if verdict == Conclusion::Invalid || was_interrupted {
             break;

@@ -70,13 +70,13 @@ impl<'a> CheckPlan<'a> {
             // The first two arms run even after a failed seed, to look for a shorter
             // counterexample.
             Stage::Written { may_give_up } => self.run_predefined(may_give_up, results),
-            // Generated searches do that only if there are no predefined ones.
+            // Generated searches look for one only if there are no predefined searches to do so.
             Stage::Generated if has_failed_seed && results.is_all_generated => {
                 let mut generation = Generation::new(self, &results.report)?;
                 generation.limit_to(STATES_AFTER_SEED);
                 generation.run_usual(results)
             }
-            // The stages below run only while the verdict is open.
+            // The stages below run only until a violation, a limit or Ctrl-C has ended the check.
             _ if !results.is_open() => Ok(()),
 
             Stage::FirstSeeds(count) => results.seeds.run_first(count),
@@ -91,8 +91,8 @@ impl<'a> CheckPlan<'a> {
                 results.require_goals(are_all_due);
                 Ok(())
             }
-            // Both `until`s are the time of `--for`. All seeds together get half of it, and further
-            // searches the rest.
+            // Both `until`s are the whole duration of `--for`. All seeds together get half of it,
+            // and further searches the rest.
             Stage::MoreSeeds { until } => {
                 let time_for_all_seeds = until / 2;
                 let time_left = until.saturating_sub(self.began.elapsed());
@@ -175,9 +175,11 @@ impl<'a> CheckPlan<'a> {
             results.add_complete(complete.search, &complete.reached, complete.judges_all);
         }
 
-        // A verdict can be unknown for three reasons. A search was abandoned for its size, or it
-        // ended but could not decide a property: later stages may then still find a violation. Or
-        // Ctrl-C, time or memory cut it short, which must end the later stages too.
+        // A verdict can be unknown for three reasons:
+        //
+        // - A search was abandoned for its size. Later stages may still find a violation.
+        // - A search ended, but could not decide a property. The same applies.
+        // - Ctrl-C, time or memory cut a search short. That must end the later stages too.
         let was_abandoned = searched.has_overgrown;
         let is_only_undecided = !report.is_cut_short;
         results.goes_on = match report.verdict {

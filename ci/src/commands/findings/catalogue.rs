@@ -1,13 +1,16 @@
-//! The published findings about third-party systems that `tribunal findings` reproduces. Each is
-//! followed by its *control*: a similar run that must be valid.
+//! The published findings about third-party systems that `tribunal findings` reproduces. Each is a
+//! run that must be invalid. One or more *controls* follow it: similar runs that must be valid,
+//! which show that the violation comes from the system and not from the harness.
 
 use tribunal_terminal::exit::Conclusion;
 
+/// A finding or a control.
 pub struct Finding {
     pub name: &'static str,
     /// The flags of `run`, beginning with the system.
     pub run: &'static str,
     pub expected: Conclusion,
+    /// The publication, and the behaviour that it describes.
     pub source: &'static str,
 }
 

@@ -106,8 +106,9 @@ impl SuitePart {
             );
         }
 
-        // An earlier failure may not show again, and must not get lost. So the file keeps it in a
-        // separate list, unless it was taken over and so is among the results anyway.
+        // An entry that failed earlier might pass this time, and that failure must not get lost. So
+        // the file keeps it in a separate list, unless it was taken over and so is among the
+        // results anyway.
         let is_taken_over = |name: &str| {
             let mut same = self.taken_over.iter().filter(|it| it.name == name);
             same.any(|it| it.conclusion() == Conclusion::Invalid)
@@ -119,6 +120,7 @@ impl SuitePart {
         }
     }
 
+    /// Saves these results, and as `progress` those of them that a restart may take over.
     pub fn save_so_far(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
         self.result.progress = json!(Vec::from_iter(results.iter().filter_map(DecidedEntry::of)));
         self.save(results)
