@@ -13,6 +13,15 @@
 //!
 //! A manifest can also define workloads and kinds of fault, which are its *own* workloads and
 //! faults.
+//!
+//! The file has three parts:
+//!
+//! 1. `find_with` decides what the word names. `from_manifest` and `SystemInfo::built_in` then work
+//!    out the system's defaults: its workload, its number of nodes, its faults and its contract.
+//! 2. `declare_faults` runs even earlier, so that the command line can name a manifest's own
+//!    faults.
+//! 3. The methods of `SystemInfo` answer questions about the system. For a stack, `of_service`
+//!    returns a `SystemInfo` whose answers cover only one service.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -46,7 +55,7 @@ use super::{compose, find_entry, find_server, is_manifest, maelstrom, model};
 use crate::registered;
 
 /// The faults on the connections from one service to another.
-const EDGE_FAULTS: [FaultKind; 3] = [
+const FAULTS_BETWEEN_SERVICES: [FaultKind; 3] = [
     FaultKind::LostAnswers,
     FaultKind::ClientCut,
     FaultKind::LateAnswers,
@@ -57,6 +66,7 @@ const EDGE_FAULTS: [FaultKind; 3] = [
 pub struct SystemInfo {
     /// The system's name. For a system with a manifest, it is the name in that file.
     pub name: String,
+    /// The optional features that the system supports, such as upgrades.
     pub capabilities: &'static [Capability],
     /// The default workload.
     pub workload: &'static str,
@@ -79,10 +89,12 @@ pub struct SystemInfo {
     only_service: Option<String>,
 }
 
+/// The origin of a system's description.
 #[derive(Clone, Debug)]
 pub enum SystemSource {
     /// A built-in system.
     BuiltIn(&'static BuiltIn),
+    /// A manifest: the user's, a shipped one, or one that is derived from a Compose file.
     File(Arc<Manifest>),
 }
 
@@ -97,8 +109,9 @@ pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
     find_with(system, &Settings::new(), &[])
 }
 
-/// Like [`find`], with chosen settings, and without some services of a Compose file. Built-in systems
-/// check their settings later.
+/// Like [`find`], with the settings from `--set`, and without the services of a Compose file that
+/// `--without` names. A built-in system ignores `chosen` here; `check_settings` checks its
+/// settings.
 pub fn find_with(
     system: &str,
     chosen: &Settings,
@@ -122,17 +135,19 @@ pub fn find_with(
         }
         return match Manifest::read_with(path, chosen) {
             Ok(manifest) => from_manifest(manifest, chosen),
-            Err(_) if is_other_file(path) => Err(no_manifest_error(path)),
+            Err(_) if is_file_but_no_manifest(path) => Err(no_manifest_error(path)),
             Err(mistake) => Err(usage(mistake)),
         };
     }
+
+    // The word is a name. The shipped manifest `maelstrom` runs the user's program as its nodes.
     if system == maelstrom::NAME && !chosen.contains_key("program") {
         refuse!("expected your node, as in {system} --program ./node");
     }
     if let Some(manifest) = shipped {
         return from_manifest(manifest.map_err(usage)?, chosen);
     }
-    if find_entry(system).is_none() && is_other_file(path) {
+    if find_entry(system).is_none() && is_file_but_no_manifest(path) {
         return Err(no_manifest_error(path));
     }
     find_server(system).map(SystemInfo::built_in)
@@ -140,7 +155,7 @@ pub fn find_with(
 
 /// Returns whether this file is no manifest at all, not even a faulty one. Most likely it is the
 /// user's server.
-fn is_other_file(path: &Path) -> bool {
+fn is_file_but_no_manifest(path: &Path) -> bool {
     // A manifest may have any name, but it describes its nodes.
     let has_node_table = || {
         fs::read_to_string(path)
@@ -149,6 +164,8 @@ fn is_other_file(path: &Path) -> bool {
     path.is_file() && !is_manifest(path) && !has_node_table()
 }
 
+/// Returns the error for a user who has named another file, such as a server, in place of a
+/// manifest.
 fn no_manifest_error(file: &Path) -> anyhow::Error {
     let (program, word) = (program::name(), shell_path(file));
     let neighbour = file.with_file_name(manifest::FILE);
@@ -166,6 +183,8 @@ fn no_manifest_error(file: &Path) -> anyhow::Error {
     ))
 }
 
+/// Describes the system of a manifest. Refuses the mistakes that its parser cannot see: unknown
+/// names of faults, isolation levels and consistency models, and operations that fit no workload.
 fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
     let own_workloads = tribunal_workload::own::workloads_of(&manifest)?;
     let workload = default_workload(&manifest, &own_workloads)?;
@@ -188,7 +207,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
     // Check every service's contract. Only that of an unnamed `[node]` applies to the whole system.
     let mut system_contract = Contract::default();
     for service in manifest.says.services() {
-        let service_contract = contract(&manifest, service)?;
+        let service_contract = expand_contract(&manifest, service)?;
         if service.name.is_none() {
             system_contract = service_contract;
         }
@@ -199,7 +218,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         capabilities: manifest.capabilities(),
         workload: workload.name,
         own_workloads,
-        nodes: lasting_nodes(&manifest),
+        nodes: count_lasting_nodes(&manifest),
         faults: default_faults(&manifest, &conventions)?,
         contract: system_contract,
         conventions,
@@ -210,7 +229,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
 }
 
 /// The number of nodes that run all the time.
-fn lasting_nodes(manifest: &Manifest) -> u8 {
+fn count_lasting_nodes(manifest: &Manifest) -> u8 {
     match manifest.says.stack() {
         // Nodes are numbered by their duty: first those that serve clients, then the backends, and
         // last the start-up jobs, which run only once. So count up to the last backend.
@@ -246,8 +265,9 @@ fn default_workload(
         .iter()
         .filter(|it| it.is_supported_by(operations))
         .collect();
-    // Prefer the workloads that use the manifest's first operation. Operations cannot tell `set`
-    // from `g-set`, so the client's list breaks ties.
+    // Prefer the workloads that use the manifest's first operation. Some workloads, such as `set`
+    // and `g-set`, have the same operations. Of those, prefer one that the client lists by name.
+    // `false` sorts first.
     let listed = &manifest.says.client.workloads;
     fitting.sort_by_key(|entry| {
         let has_first_operation = entry.operations.contains(&operations[0].as_str());
@@ -273,13 +293,14 @@ fn default_workload(
     Ok(workload)
 }
 
-/// The default faults of a third-party system. If its nodes run elsewhere, these are the faults
-/// that have a command.
+/// Returns the faults for a run without `--faults`, if the system has a manifest. Local nodes get
+/// the usual faults. The harness can affect nodes on other hosts only through the manifest's
+/// commands, so they get the faults that have a command: `kill`, `pause` and the manifest's own.
 fn default_faults(
     manifest: &Manifest,
     conventions: &Conventions,
 ) -> anyhow::Result<Vec<FaultKind>> {
-    let own = own_faults(manifest)?;
+    let own = declare_own_faults(manifest)?;
     let service = manifest.says.client_service();
     let mut faults: Vec<FaultKind> = match service.placement {
         Placement::Local(_) => conventions.default_faults.to_vec(),
@@ -291,7 +312,7 @@ fn default_faults(
     };
 
     if manifest.says.stack().is_some() {
-        faults.extend(EDGE_FAULTS);
+        faults.extend(FAULTS_BETWEEN_SERVICES);
     }
 
     // An `[upgrade]` table shows that the user wants to test upgrades.
@@ -301,11 +322,14 @@ fn default_faults(
     Ok(faults)
 }
 
-/// Returns the contract of a service, with a limit for each single kind of fault under `stands`.
+/// Returns the contract of a service, with an entry for each single kind of fault. An entry of
+/// `stands` gives a kind a *limit*: the extent to which the service survives it, such as a minority
+/// of its nodes. A kind takes its limit from the first of these:
 ///
-/// A manifest can give one limit to a group of kinds, such as `packet`. The limit of `kill` also
-/// covers all other faults that end a process. A kind that is listed by itself keeps its own limit.
-fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
+/// 1. The entry with its own name.
+/// 2. The entry for a group of kinds that includes it, such as `packet`.
+/// 3. The entry for `kill`, if the kind ends a process.
+fn expand_contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
     let declared = service.contract;
     let mut contract = declared.clone();
     contract.stands.clear();
@@ -313,7 +337,8 @@ fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contrac
         let faults = faults_named(name);
         let faults = faults.map_err(|error| usage(manifest.mistake("stands", error)))?;
         for fault in faults.iter().map(|fault| fault.name()) {
-            if fault == name || declared.limit(fault).is_none() {
+            let is_own_entry = fault == name;
+            if is_own_entry || declared.limit(fault).is_none() {
                 contract.set_limit(fault, limit);
             }
         }
@@ -329,12 +354,13 @@ fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contrac
     Ok(contract)
 }
 
-/// Returns the faults that a manifest defines under `[fault.NAME]`, and declares them so that
-/// `--faults` accepts them.
+/// Returns the faults that a manifest defines under `[fault.NAME]`. Also *declares* them: adds
+/// their names to a set for the whole process, so that `--faults` accepts them. Repeating that is
+/// harmless.
 ///
 /// Refuses a name that already has a meaning there: a built-in kind, the `none` of `--faults none`,
 /// or `upgrade` if the manifest also has the table `[upgrade]`.
-fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
+fn declare_own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
     let can_upgrade = manifest.capabilities().contains(&Capability::Upgrade);
     let is_upgrade = |name| name == FaultKind::Upgrade.name() && can_upgrade;
     let names = manifest.says.services().flat_map(|it| it.faults.keys());
@@ -357,6 +383,7 @@ fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
 /// Declares the faults of the manifests that these command-line words name, directly or in a
 /// campaign file, so that `--faults` accepts them.
 pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
+    // Of a campaign file, only the path of its system matters here.
     #[derive(serde::Deserialize)]
     struct Campaign {
         system: String,
@@ -372,7 +399,7 @@ pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
             _ => path.to_owned(),
         };
         if let Ok(manifest) = Manifest::read(&system) {
-            let _ = own_faults(&manifest);
+            let _ = declare_own_faults(&manifest);
         } else {
             declare_faults_of_containers(&system);
         }
@@ -392,7 +419,9 @@ fn declare_faults_of_containers(system: &Path) {
 }
 
 impl SystemInfo {
-    /// Prepares the system to run, with the seeded bug that `bug` names.
+    /// Returns the `System`, through which the harness starts nodes and clients. No node starts
+    /// yet. Only a built-in system uses the seeded bug `bug`, and `tuning`, which has its timeouts
+    /// and settings.
     pub fn start(&self, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
         let server = match &self.source {
             SystemSource::BuiltIn(server) => *server,
@@ -406,7 +435,8 @@ impl SystemInfo {
         Ok(Arc::new(local.with_tuning(tuning)))
     }
 
-    /// Like [`SystemInfo::start`], for a run of this workload. Starts the workload's programs too.
+    /// Like [`SystemInfo::start`], for a run of this workload. If the manifest gives the workload
+    /// programs of its own, starts those too.
     pub fn start_for(
         &self,
         workload: &WorkloadInfo,
@@ -539,7 +569,7 @@ impl SystemInfo {
             let described = manifest.says.service_of(*service.nodes().start());
             alone.capabilities = Manifest::capabilities_of(&[described]);
             // Any mistake in the contract was refused when the manifest was read.
-            alone.contract = contract(manifest, described).unwrap_or_default();
+            alone.contract = expand_contract(manifest, described).unwrap_or_default();
         }
         alone
     }
@@ -551,7 +581,7 @@ impl SystemInfo {
         };
         let manifest = manifest.with_node_counts(counts)?;
         Ok(SystemInfo {
-            nodes: lasting_nodes(&manifest),
+            nodes: count_lasting_nodes(&manifest),
             source: SystemSource::File(Arc::new(manifest)),
             ..self
         })
@@ -585,8 +615,8 @@ impl SystemInfo {
         self.containers.as_ref()?.service(service?)
     }
 
-    /// Returns whether one of the system's images has test commands for the testing service
-    /// Antithesis.
+    /// Returns whether one of the system's images has *test templates*: test commands in the format
+    /// of the testing service Antithesis.
     pub fn has_templates(&self) -> bool {
         self.containers
             .as_ref()
@@ -596,6 +626,7 @@ impl SystemInfo {
     /// Returns the reason why this host cannot inject a kind of fault into the single service that
     /// this value describes.
     pub fn find_obstacle(&self, kind: FaultKind) -> Option<String> {
+        // Clock faults preload a library into the node's programs, which an image may rule out.
         #[cfg(unix)]
         if kind == FaultKind::Clock
             && let Some(container) = self.container_of(self.only_service.as_deref())
@@ -616,8 +647,8 @@ impl SystemInfo {
         Some(self.manifest()?.says.client_service())
     }
 
-    /// Returns whether the manifest names this kind of fault in `stands`, and so promises to
-    /// survive it on at least one node.
+    /// Returns whether the manifest explicitly promises to survive this kind of fault on at least
+    /// one node. The kind must have its own entry in `stands`; a group or a default does not count.
     pub fn names_promise(&self, kind: FaultKind) -> bool {
         let mut extents = self
             .services()
@@ -635,6 +666,7 @@ impl SystemInfo {
         self.services().filter_map(Service::program)
     }
 
+    /// The path of the system's manifest.
     pub fn file(&self) -> Option<&Path> {
         self.manifest().map(|manifest| &*manifest.path)
     }
@@ -664,13 +696,16 @@ impl SystemInfo {
     }
 
     /// Returns whether the harness can handle single messages between the nodes. The messages must
-    /// be lines, and none may bypass the proxies that the harness puts between the nodes.
+    /// be lines, and must pass through the proxies that the harness puts between the nodes. Nodes
+    /// would bypass those if they advertised their addresses, or used fixed ports of 127.0.0.1.
     pub fn sends_lines(&self) -> bool {
         let has_lines = |program: &Program| program.sends_lines && !program.advertises;
-        self.shares_ports() && !self.has_localhost_ports() && self.programs().all(has_lines)
+        let has_local_programs = self.programs().next().is_some();
+        has_local_programs && !self.has_localhost_ports() && self.programs().all(has_lines)
     }
 
-    /// Returns whether the other nodes must serve when the nodes in `away` are gone permanently.
+    /// Returns whether a cluster of `nodes` nodes must still serve clients when those in `away` are
+    /// gone permanently.
     pub fn serves_without(&self, nodes: u8, away: &[u8]) -> bool {
         let SystemSource::BuiltIn(server) = self.source else {
             return away.len() <= self.contract.serves_without.of(nodes.into());
@@ -702,7 +737,7 @@ impl SystemInfo {
     /// Returns whether the manifest has the command for a fault, if the fault needs one.
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
         match (fault, self.client_service().map(|it| it.placement)) {
-            _ if fault.is_own() => self.own_fault(fault).is_some(),
+            _ if fault.is_own() => self.fault_table(fault).is_some(),
             (FaultKind::Terminate | FaultKind::Upgrade, Some(Placement::Remote(remote))) => {
                 remote.commands.stop.is_some() && remote.commands.start.is_some()
             }
@@ -712,34 +747,44 @@ impl SystemInfo {
         }
     }
 
-    fn own_fault(&self, fault: FaultKind) -> Option<&FaultTable> {
+    /// The manifest's table `[fault.NAME]` for this fault.
+    fn fault_table(&self, fault: FaultKind) -> Option<&FaultTable> {
         self.services().find_map(|it| it.fault(fault.name()))
     }
 
+    /// The faults that the system's manifest defines.
     pub fn own_faults(&self) -> Vec<FaultKind> {
-        let own = self.manifest().map(own_faults);
+        let own = self.manifest().map(declare_own_faults);
         own.and_then(Result::ok).unwrap_or_default()
     }
 
     /// The manifest's faults that are installed once for the cluster, rather than on each node.
     pub fn cluster_faults(&self) -> Vec<FaultKind> {
         let mut own = self.own_faults();
-        own.retain(|fault| self.own_fault(*fault).is_some_and(|own| !own.is_of_nodes()));
+        own.retain(|fault| {
+            self.fault_table(*fault)
+                .is_some_and(|own| !own.is_of_nodes())
+        });
         own
     }
 
     /// The default places for the fault `crash-at`, which crashes a node just after an *output*: a
     /// message, a response or a write to disk. An empty list means any output.
     pub fn crash_points(&self) -> Vec<CrashChoice> {
-        let mut outputs = CrashChoice::any();
-        // Only a system that implements `Protocol` gets a list, which leaves out the *early*
-        // outputs. These are sent while an earlier write is still on its way to the disk. Few
-        // protocols that users write have them, so a fault would wait for them in vain.
         let implements_protocol = registered::own_protocol(&self.name).is_some();
-        outputs.retain(|choice| implements_protocol && !choice.output.after.is_early());
+        if !implements_protocol {
+            return Vec::new();
+        }
+
+        // Leave out the *early* outputs, which are sent while an earlier write is still on its way
+        // to the disk. Few protocols that users write have them, so a fault would wait for them in
+        // vain.
+        let mut outputs = CrashChoice::any();
+        outputs.retain(|choice| !choice.output.after.is_early());
         outputs
     }
 
+    /// Finds the seeded bug that `--bug` names.
     pub fn bug(&self, name: &str) -> anyhow::Result<&'static Bug> {
         match &self.source {
             SystemSource::BuiltIn(server) => {
@@ -775,6 +820,7 @@ impl SystemInfo {
         }
     }
 
+    /// Returns whether the system has the operations that a workload needs.
     pub fn supports(&self, workload: &WorkloadInfo) -> bool {
         match self.manifest() {
             Some(manifest) => workload.is_supported_by(&manifest.says.operations),

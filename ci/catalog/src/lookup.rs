@@ -1,4 +1,14 @@
-//! Finds names that the user typed, or suggests the nearest one.
+//! Looks up the names that a user types, such as those of systems, isolation levels, seeded bugs
+//! and faults. An unknown name gives a usage error that suggests the nearest known one:
+//!
+//! ```text
+//! no fault is called `partitoin`; did you mean `partition`?
+//! known: kill, pause, partition
+//! ```
+//!
+//! This file also prints the notes that say which command reveals a seeded bug. Each bug lists its
+//! `hosts`. These are no computers, but the ways of executing the protocol that are known to reveal
+//! the bug: `run`, `simulate`, or a value of `check --host`.
 
 use std::fmt;
 
@@ -12,6 +22,10 @@ use tribunal_nemesis::fault::UnknownWord;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::{joined, shell_word};
 use tribunal_terminal::program;
+
+/// The longest list of known names that an error prints, in bytes. A longer list would bury the
+/// message, so the error names the command that prints the list instead, if there is one.
+const LISTED_BYTES_MAX: usize = 200;
 
 /// The kind of thing that a name refers to. Some kinds belong to the system with the given name.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +75,7 @@ impl fmt::Display for NameKind<'_> {
 
 /// Finds an entry by its name, or returns a usage error with the nearest name.
 pub fn find<'a, T>(
-    what: NameKind<'_>,
+    kind: NameKind<'_>,
     name: &str,
     known: &'a [T],
     name_of: impl Fn(&T) -> &str,
@@ -70,22 +84,22 @@ pub fn find<'a, T>(
         return Ok(found);
     }
     let names: Vec<&str> = known.iter().map(name_of).collect();
-    Err(usage(unknown_name(what, name, &names)))
+    Err(usage(unknown_name(kind, name, &names)))
 }
 
 /// The error for an unknown name, with the known names, or the command that lists them.
-pub fn unknown_name(what: NameKind<'_>, name: &str, known: &[&str]) -> String {
+pub fn unknown_name(kind: NameKind<'_>, name: &str, known: &[&str]) -> String {
     let near = did_you_mean(name, known).map(|near| format!("; did you mean `{near}`?"));
-    let sentence = format!("no {what} is called `{name}`{}", near.unwrap_or_default());
+    let sentence = format!("no {kind} is called `{name}`{}", near.unwrap_or_default());
     let all = known.join(", ");
-    // A long list would bury the message, so name the command that prints it instead.
-    match what.list_command().filter(|_| all.len() > 200) {
+    match kind.list_command().filter(|_| all.len() > LISTED_BYTES_MAX) {
         Some(command) => format!("{sentence}\n`{command}` lists them all"),
         None if known.is_empty() => sentence + "\nthere are none",
         None => format!("{sentence}\nknown: {all}"),
     }
 }
 
+/// Returns the checker of the isolation level with this name.
 pub fn level(name: &str) -> anyhow::Result<Checker> {
     let known = Level::ALL.map(|level| level.name());
     let level = name.parse().map(Checker::Level);
@@ -97,6 +111,9 @@ pub const LINEARIZABLE: &str = "linearizable";
 
 /// Returns the checker of a consistency model that a run can check on registers. `None` for
 /// linearizability, which the workload checks anyway.
+///
+/// `name` is the `spec` of a run. A `spec` can also be a queue's guarantee, such as
+/// `at-least-once`. The callers handle those first, so here they occur only in the error.
 pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
     if name == LINEARIZABLE {
         return Ok(None);
@@ -118,9 +135,11 @@ pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
     }
 }
 
+/// Returns the checker of the specification with this name. If the name is that of an isolation
+/// level instead, the error points to `--level`.
 pub fn specification(name: &str) -> anyhow::Result<Checker> {
-    let is_there = |it: &&Checker| it.name() == name;
-    if let (None, Ok(level)) = (Checker::SPECS.iter().find(is_there), name.parse::<Level>()) {
+    let is_specification = Checker::SPECS.iter().any(|it| it.name() == name);
+    if !is_specification && let Ok(level) = name.parse::<Level>() {
         refuse!("`{name}` is an isolation level of transactions; try --level {level}");
     }
     find(NameKind::Specification, name, Checker::SPECS, |it| {
@@ -132,20 +151,21 @@ pub fn specification(name: &str) -> anyhow::Result<Checker> {
 /// Finds a system's seeded bug. Refuses a bug that the catalogue only describes without
 /// implementing it.
 pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a Bug> {
-    // A bug's `hosts` are the ways known to reveal it, such as `run`.
-    let is_built = |bug: &&Bug| !bug.hosts.is_empty();
-    let described = bugs.iter().find(|bug| bug.name == name && !is_built(bug));
+    // Every implemented bug has at least one way to reveal it.
+    let is_implemented = |bug: &&Bug| !bug.hosts.is_empty();
+    let described = bugs
+        .iter()
+        .find(|bug| bug.name == name && !is_implemented(bug));
     if let Some(Bug { about, .. }) = described {
         refuse!("{name} is only described, and cannot be run: {about}");
     }
-    let built: Vec<&Bug> = bugs.iter().filter(is_built).collect();
-    let what = NameKind::Bug(system);
-    find(what, name, &built, |bug| bug.name).copied()
+    let implemented: Vec<&Bug> = bugs.iter().filter(is_implemented).collect();
+    let kind = NameKind::Bug(system);
+    find(kind, name, &implemented, |bug| bug.name).copied()
 }
 
-/// Warns if this command is not known to reveal a seeded bug, because a valid verdict would
-/// mislead. `host` names the way in which the protocol is executed: `run`, `simulate`, or a value
-/// of `check --host`.
+/// Warns if the current command, which executes the protocol as `host`, is not known to reveal a
+/// seeded bug. A valid verdict would then mislead.
 pub fn warn_if_hidden(bug: &Bug, host: &str) {
     if !bug.hosts.contains(&host) {
         let command = |host: &&str| match *host {
@@ -158,7 +178,9 @@ pub fn warn_if_hidden(bug: &Bug, host: &str) {
     }
 }
 
-/// Suggests the command that is known to reveal a seeded bug.
+/// Prints a command line that reveals a seeded bug, after the bug has gone unnoticed. The line is
+/// `tribunal COMMAND SYSTEM --bug NAME ARGS`, and `host` is the way in which it executes the
+/// protocol. Prints nothing if that way is not known to reveal the bug.
 pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: &[&str]) {
     if bug.hosts.contains(&host) {
         let args = args.iter().map(|word| format!(" {}", shell_word(word)));
@@ -177,7 +199,7 @@ pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
     let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
     match (word.parse(), package) {
         (Err(_), Some((_, faults))) => Ok(faults.to_vec()),
-        (fault, _) => fault.map(|fault| vec![fault]),
+        (parsed, _) => parsed.map(|fault| vec![fault]),
     }
 }
 

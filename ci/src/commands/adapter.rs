@@ -99,27 +99,9 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             set,
             without,
         } => {
-            // As in `run`, a manifest in a folder of that name takes precedence over a shipped
-            // manifest.
-            let is_shipped = shipped::MANIFESTS
-                .iter()
-                .any(|(name, _)| file.as_os_str() == *name)
-                && !file.is_file()
-                && compose_file_in(&file).is_none();
-            // A folder means the manifest inside it, unless it holds a Compose file.
-            let file = match file.is_dir() && !is_shipped && compose_file_in(&file).is_none() {
-                true => file.join(tribunal_adapter::manifest::FILE),
-                false => file,
-            };
-            // Without a folder, the path could be mistaken for a name.
-            let file = match file.parent() {
-                Some(folder) if folder.as_os_str().is_empty() && !is_shipped => {
-                    Path::new(".").join(&file)
-                }
-                _ => file,
-            };
+            let system = to_system_argument(file);
             let options = UserOptions {
-                system: Some(file.to_string_lossy().into_owned()),
+                system: Some(system.to_string_lossy().into_owned()),
                 faults: Some(FaultsArg::NONE),
                 nodes,
                 net,
@@ -129,6 +111,33 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             };
             campaigns::check_adapter(&options, format)
         }
+    }
+}
+
+/// Converts the argument of `adapter check` to the argument that `run` takes, which is the name of
+/// a system or a path:
+///
+/// - The name of a shipped system, such as `etcd`, stays a name, unless it is also a file, or a
+///   folder with a Compose file. The lookup of a name prefers a folder that has a manifest.
+/// - Any other folder stands for the manifest inside it, unless it holds a Compose file.
+/// - Any other single word gets `./` in front, so that it is not taken for a name.
+fn to_system_argument(given: PathBuf) -> PathBuf {
+    let is_shipped = shipped::MANIFESTS
+        .iter()
+        .any(|(name, _)| given.as_os_str() == *name)
+        && !given.is_file()
+        && compose_file_in(&given).is_none();
+    if is_shipped {
+        return given;
+    }
+
+    let path = match given.is_dir() && compose_file_in(&given).is_none() {
+        true => given.join(tribunal_adapter::manifest::FILE),
+        false => given,
+    };
+    match path.parent() {
+        Some(folder) if folder.as_os_str().is_empty() => Path::new(".").join(&path),
+        _ => path,
     }
 }
 

@@ -103,7 +103,7 @@ fn check(
         began,
     };
     let results = plan.run()?;
-    // The watchdog has already printed a report.
+    // The watchdog may have given the check up just before it ended, and printed a report itself.
     if !findings.claim_report() {
         return Ok(show::to_conclusion(&results.verdict()));
     }
@@ -125,45 +125,46 @@ fn print_results(
         .checkpoints
         .as_ref()
         .filter(|_| results.can_resume());
-    let go_on = saved_in.map(|folder| {
+    // `line("")` is the command for the whole check, and not for one of its searches.
+    let resume_command = saved_in.map(|folder| {
         format!(
             "{} --resume {}",
             request.command.line(""),
             shell_path(folder)
         )
     });
-    let answer = show::to_json(results, go_on.as_deref());
+    let json_report = show::to_json(results, resume_command.as_deref());
 
-    output::emit(format, &answer, || {
+    output::emit(format, &json_report, || {
         let mut text = show::to_text(results, request.html.is_none(), detail);
         // Say how many of the system's seeded bugs this check is known to find. That number applies
         // only to the default searches.
-        if request.is_default && answer.verdict == Conclusion::Valid {
+        if request.is_default && json_report.verdict == Conclusion::Valid {
             text.extend(known_bugs::known_bugs_line(system, model.host));
         }
-        text.extend(go_on.map(|command| format!("\ngo on:   {command}")));
+        text.extend(resume_command.map(|command| format!("\ngo on:   {command}")));
         match detail {
-            Detail::Summary if answer.verdict == Conclusion::Valid => summary::wrapped(&text),
+            Detail::Summary if json_report.verdict == Conclusion::Valid => summary::wrapped(&text),
             Detail::Summary | Detail::Full => text,
         }
     })?;
-    path_page::write_if_asked(request.html.as_deref(), &answer)?;
+    path_page::write_if_asked(request.html.as_deref(), &json_report)?;
 
-    if let (Conclusion::Valid, Some(name)) = (answer.verdict, &model.bug) {
+    if let (Conclusion::Valid, Some(name)) = (json_report.verdict, &model.bug) {
         let bug = lookup::bug(system.name(), system.bugs(), name)?;
         let host = model.host.name();
-        // Nobody has tested which command finds a user's bug, so give a hint only if the bug lists
-        // its arguments.
+        // The check has missed a seeded bug, so say which command finds it. For a user's system,
+        // that is known only if the bug lists its arguments.
         if !registered::is_own(system.name()) || !bug.check_args.is_empty() {
             lookup::print_bug_hint("check", system.name(), bug, host, bug.check_args);
         }
     }
-    Ok(answer.verdict)
+    Ok(json_report.verdict)
 }
 
 /// Returns the rest of a shared time limit, rounded up to a tenth of a second.
-fn time_left(all: Duration, began: Instant) -> Duration {
-    let left = all.saturating_sub(began.elapsed()).as_millis();
+fn time_left(limit: Duration, began: Instant) -> Duration {
+    let left = limit.saturating_sub(began.elapsed()).as_millis();
     Duration::from_millis(u64::try_from(left.next_multiple_of(100)).unwrap_or(u64::MAX))
 }
 

@@ -1,4 +1,11 @@
-//! Runs this program as a child process, and reads its JSON.
+//! Runs `tribunal` itself as a child process, and reads the report that it prints as JSON. This is
+//! for commands that consist of other commands, such as a suite.
+//!
+//! A command line is a list of *words*, as in `run raft --time 5s -- cargo test`. The words after
+//! `--` are the user's test, so flags are looked for and added before it.
+//!
+//! A child gets time to clean up after itself. It is first asked to end, and is killed only if it
+//! is still there `EXIT_GRACE` after its time limit.
 
 #[cfg_attr(unix, path = "child/unix.rs")]
 #[cfg_attr(windows, path = "child/windows.rs")]
@@ -84,19 +91,22 @@ pub async fn run(
     end_with_parent(command.as_std_mut());
     inherit_program_name(command.as_std_mut());
     let child = command.spawn().context("start this program")?;
+
     let mut is_late = false;
-    let stop = async {
+    let stop_or_limit = async {
         is_late = timeout(limit, stop).await.is_err();
     };
-    // `done` ends up as `None` if the child ignored the request to end. Dropping it kills it.
-    let ended = timeout(limit.saturating_add(EXIT_GRACE), read_output(child, stop)).await;
-    let done = ended.map(|done| done.context("wait for this program"));
-    let done = done.ok().transpose()?;
-    let stdout = done.as_ref().map_or(&[][..], |done| &done.stdout);
+    let kill_after = limit.saturating_add(EXIT_GRACE);
+    let output = match timeout(kill_after, read_output(child, stop_or_limit)).await {
+        Ok(output) => Some(output.context("wait for this program")?),
+        // The child ignored the request to end. The timeout has dropped it, which kills it.
+        Err(_) => None,
+    };
+    let stdout = output.as_ref().map_or(&[][..], |output| &output.stdout);
     let report: Option<SavedReport> = serde_json::from_slice(stdout).ok();
 
     // A late report does not count, but the caller needs its folder to clean up.
-    let Some(done) = done.filter(|_| !is_late) else {
+    let Some(output) = output.filter(|_| !is_late) else {
         let mut only_folder = SavedReport::default();
         only_folder.run = report.and_then(|report| report.run);
         return Ok(ChildOutput {
@@ -112,7 +122,7 @@ pub async fn run(
         },
         None => ChildOutput {
             report: SavedReport::default(),
-            failure: Some(last_lines(&done.stderr)),
+            failure: Some(last_lines(&output.stderr)),
         },
     })
 }
@@ -121,18 +131,20 @@ fn last_lines(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
     let lines: Vec<&str> = text.lines().collect();
     let last = &lines[lines.len().saturating_sub(ERROR_LINES)..];
+    // `first_lines` only serves to drop the blank ones.
     first_lines(&last.join("\n"), ERROR_LINES)
 }
 
 /// Reads the child's output until it exits. Asks the child to end when `stop` returns.
 async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Result<Output> {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    let answer = child.stdout.take();
-    let mut answer = answer.ok_or_else(|| io::Error::other("it has no stdout"))?;
-    let errors = child.stderr.take();
-    let errors = async {
-        match errors {
-            Some(mut errors) => errors.read_to_end(&mut stderr).await,
+    let stdout_pipe = child.stdout.take();
+    let mut stdout_pipe = stdout_pipe.ok_or_else(|| io::Error::other("it has no stdout"))?;
+    let stderr_pipe = child.stderr.take();
+    let read_stderr = async {
+        match stderr_pipe {
+            Some(mut pipe) => pipe.read_to_end(&mut stderr).await,
+            // The child has inherited this process's stderr.
             None => Ok(0),
         }
     };
@@ -145,7 +157,8 @@ async fn read_output(mut child: Child, stop: impl Future<Output = ()>) -> io::Re
         child.wait().await
     };
     // Read both pipes while waiting, so that a full pipe cannot block the child.
-    let (status, _, _) = tokio::try_join!(ended, answer.read_to_end(&mut stdout), errors)?;
+    let (status, _, _) =
+        tokio::try_join!(ended, stdout_pipe.read_to_end(&mut stdout), read_stderr)?;
     Ok(Output {
         status,
         stdout,

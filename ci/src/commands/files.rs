@@ -1,4 +1,9 @@
-//! `tribunal files`: a client for a running cluster of the file system `files`.
+//! `tribunal files`: a client for a running cluster of `files`, the built-in replicated file
+//! system.
+//!
+//! The cluster stores a `Tree` of folders and files, and each subcommand becomes a `TreeCall` on
+//! it. Only `put` takes several calls. A file in the tree is a string, so `put` appends the bytes
+//! in chunks, each as one line of Base64, and `get` decodes those lines.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +31,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// The size limit of a file, because a read returns the whole file at once.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The key of the tree for users. Runs use other keys.
+/// The cluster has one tree for each key. This one is for users, and the workloads of runs use
+/// others.
 const KEY: u64 = 0;
 
 /// `tribunal files`.
@@ -103,11 +109,11 @@ pub fn run(args: FilesArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         refuse!("with --format json, standard output is one object; write the file somewhere else");
     }
     let performing = async { FilesClient::connect(at).await?.perform(args.command).await };
-    let (done, shown) = block_on(performing)??;
-    if format == OutputFormat::Human && shown.is_empty() {
+    let (json, text_output) = block_on(performing)??;
+    if format == OutputFormat::Human && text_output.is_empty() {
         return Ok(Conclusion::Valid);
     }
-    output::print_done("files", began, done, format, || shown)
+    output::print_done("files", began, json, format, || text_output)
 }
 
 struct FilesClient {
@@ -131,10 +137,11 @@ impl FilesClient {
         Ok(FilesClient { at, client })
     }
 
+    /// Sends one call, and returns the tree's response.
     async fn call(&mut self, call: TreeCall) -> anyhow::Result<TreeReturn> {
-        let again = call.clone();
-        let said = Keyed::<Tree>::say(&KeyedCall { key: KEY, call });
-        let (f, key, value) = (said.f, said.key, said.value);
+        let sent = call.clone();
+        let encoded = Keyed::<Tree>::say(&KeyedCall { key: KEY, call });
+        let (f, key, value) = (encoded.f, encoded.key, encoded.value);
         match self.client.invoke(&Invocation { f, key, value }).await {
             Completion::Ok(value) => serde_json::to_value(value)
                 .and_then(serde_json::from_value)
@@ -143,7 +150,7 @@ impl FilesClient {
                 refuse!("{} refused: {why}", self.at)
             }
             // The outcome is unknown, which matters only for a call that changes something.
-            Completion::Info(why) => match again {
+            Completion::Info(why) => match sent {
                 TreeCall::Read(_) | TreeCall::List(_) => refuse!("{}: {why}", self.at),
                 _ => refuse!("{}: {why}; it may or may not have been done", self.at),
             },
@@ -152,19 +159,20 @@ impl FilesClient {
 
     /// Sends a call that changes the tree, and turns a refusal into an error about `path`.
     async fn change(&mut self, call: TreeCall, path: &str) -> anyhow::Result<()> {
-        let taken = match &call {
+        let why_taken = match &call {
             TreeCall::Delete(_) => "the folder is not empty; delete its contents first",
             _ => "it already exists; delete it first, or choose another name",
         };
         match self.call(call).await? {
-            TreeReturn::Taken => refuse!("{path}: {taken}"),
-            other => check_return(&other, path),
+            TreeReturn::Taken => refuse!("{path}: {why_taken}"),
+            other => require_success(&other, path),
         }
     }
 
+    /// Performs a subcommand. Returns its output as JSON, and as text for a person.
     async fn perform(&mut self, command: FilesCommand) -> anyhow::Result<(FilesJson, String)> {
-        let mut done = FilesJson::default();
-        let mut shown = String::new();
+        let mut json = FilesJson::default();
+        let mut text_output = String::new();
         match command {
             FilesCommand::Put { local, mut remote } => {
                 if remote.ends_with('/') || remote.is_empty() {
@@ -172,27 +180,27 @@ impl FilesClient {
                     remote += &name.to_string_lossy();
                 }
                 let bytes = self.put(&local, &clean_path(&remote)?).await?;
-                done.bytes = Some(bytes);
-                shown = format!("{remote}: {bytes} bytes");
+                json.bytes = Some(bytes);
+                text_output = format!("{remote}: {bytes} bytes");
             }
             FilesCommand::Get { remote, local } => {
                 let bytes = self.get(&clean_path(&remote)?).await?;
-                done.bytes = Some(bytes.len());
+                json.bytes = Some(bytes.len());
                 if local == Path::new("-") {
                     stdout().write_all(&bytes).context("write to stdout")?;
                 } else {
                     let (file, written) = (local.display(), fs::write(&local, &bytes));
                     written.map_err(|error| usage(format!("cannot write {file}: {error}")))?;
-                    shown = format!("{file}: {} bytes", bytes.len());
+                    text_output = format!("{file}: {} bytes", bytes.len());
                 }
             }
             FilesCommand::List { folder } => {
                 match self.call(TreeCall::List(clean_path(&folder)?)).await? {
                     TreeReturn::Names(names) => {
-                        shown = names.join("\n");
-                        done.names = Some(names);
+                        text_output = names.join("\n");
+                        json.names = Some(names);
                     }
-                    other => check_return(&other, &folder)?,
+                    other => require_success(&other, &folder)?,
                 }
             }
             FilesCommand::MakeFolder { folder } => {
@@ -209,7 +217,7 @@ impl FilesClient {
                 self.change(call, &deleted).await?;
             }
         }
-        Ok((done, shown))
+        Ok((json, text_output))
     }
 
     /// Writes a file under a temporary name first, so that it appears at once and complete.
@@ -221,51 +229,52 @@ impl FilesClient {
             refuse!("{file} has {length} bytes, but a file can have at most {FILE_BYTES_MAX}");
         }
         let bytes = fs::read(local).map_err(cannot)?;
-        let part = format!("{remote}.part-{}", std::process::id());
-        self.change(TreeCall::Create(part.clone()), remote).await?;
-        let written = self.write(&bytes, &part, remote).await;
+        let temporary = format!("{remote}.part-{}", std::process::id());
+        self.change(TreeCall::Create(temporary.clone()), remote)
+            .await?;
+        let written = self.write(&bytes, &temporary, remote).await;
         if written.is_err() {
             // The rename may have succeeded; then there is nothing to delete.
-            let _ = self.call(TreeCall::Delete(part)).await;
+            let _ = self.call(TreeCall::Delete(temporary)).await;
         }
         written.map(|()| bytes.len())
     }
 
-    /// Appends `bytes` to the temporary file `part`, and then renames it to `remote`.
-    async fn write(&mut self, bytes: &[u8], part: &str, remote: &str) -> anyhow::Result<()> {
+    /// Appends `bytes` to the file `temporary`, and then renames it to `remote`.
+    async fn write(&mut self, bytes: &[u8], temporary: &str, remote: &str) -> anyhow::Result<()> {
         let mut length = 0;
         for bytes in bytes.chunks(CHUNK_BYTES) {
             // File contents are strings, so bytes need an encoding.
             let text = STANDARD.encode(bytes) + "\n";
-            // `behind` is the offset at which this chunk must be appended.
-            let (path, behind) = (part.to_owned(), length);
+            let (path, expected_offset) = (temporary.to_owned(), length);
             length += text.len() as u64;
 
             // An append creates a missing file, which would then lack its beginning. So check that
-            // each chunk lands at the expected offset.
+            // each chunk lands at the expected offset. `Behind` has the file's length before the
+            // append.
             match self.call(TreeCall::Append { path, text }).await? {
-                TreeReturn::Behind(found) if found != behind => {
+                TreeReturn::Behind(found) if found != expected_offset => {
                     refuse!(
-                        "{part} was deleted or changed while it was written; put {remote} again"
+                        "{temporary} was deleted or changed while it was written; put {remote} again"
                     )
                 }
-                other => check_return(&other, part)?,
+                other => require_success(&other, temporary)?,
             }
         }
 
-        let (from, to) = (part.to_owned(), remote.to_owned());
+        let (from, to) = (temporary.to_owned(), remote.to_owned());
         self.change(TreeCall::Rename { from, to }, remote).await
     }
 
     async fn get(&mut self, remote: &str) -> anyhow::Result<Vec<u8>> {
         let text = match self.call(TreeCall::Read(remote.to_owned())).await? {
             TreeReturn::Text(text) => text,
-            other => return check_return(&other, remote).map(|()| Vec::new()),
+            other => return require_success(&other, remote).map(|()| Vec::new()),
         };
-        let parts = text.lines().map(|line| STANDARD.decode(line));
-        let parts: Result<Vec<Vec<u8>>, _> = parts.collect();
-        // Other clients may have appended plain text.
-        Ok(parts.map_or_else(|_| text.into_bytes(), |parts| parts.concat()))
+        let chunks = text.lines().map(|line| STANDARD.decode(line));
+        let chunks: Result<Vec<Vec<u8>>, _> = chunks.collect();
+        // Other clients may have appended plain text. Return such a file as it is.
+        Ok(chunks.map_or_else(|_| text.into_bytes(), |chunks| chunks.concat()))
     }
 }
 
@@ -278,7 +287,8 @@ fn clean_path(typed: &str) -> anyhow::Result<String> {
     }
 }
 
-fn check_return(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
+/// Accepts the response to a successful change, and turns any other into an error about `path`.
+fn require_success(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
     Err(usage(match returned {
         TreeReturn::Done | TreeReturn::Behind(_) => return Ok(()),
         TreeReturn::Missing => format!("{path}: not found; `list` shows the files and folders"),

@@ -1,5 +1,9 @@
-//! `tribunal findings`: reproduces published findings about third-party systems. Each finding has a
-//! *control*: a similar run that must be valid.
+//! `tribunal findings`: reproduces published findings about third-party systems, such as the writes
+//! that Redis loses in a failover.
+//!
+//! Each entry of `FINDINGS` has the flags of a `tribunal run`, and the verdict that it expects. A
+//! finding expects "invalid". Its *control*, a further entry with a similar run, expects "valid".
+//! The command itself is valid if each entry gets its expected verdict.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -108,23 +112,28 @@ pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     };
     let reason = explain_surprises(&items);
     let (time, items) = (began.elapsed(), ItemList { items });
-    let mut answer = CliOutput::new("findings", verdict, None, time, items);
+    let mut report = CliOutput::new("findings", verdict, None, time, items);
     if verdict != Conclusion::Valid {
-        answer.reason = Some(reason);
+        report.reason = Some(reason);
     }
-    answer.print(format, |all| show(&all.items))
+    report.print(format, |all| show(&all.items))
 }
 
 /// Returns invalid if a result differs from the expected one. Systems that are not installed do not
 /// count.
 fn overall_verdict(items: &[FindingResult]) -> Conclusion {
-    let one = |item: &FindingResult| match item.observed {
+    let verdict_of = |item: &FindingResult| match item.observed {
         Observed::Verdict(verdict) if verdict == item.expected => Conclusion::Valid,
         Observed::NotInstalled => Conclusion::Valid,
         Observed::Verdict(Conclusion::Unknown) | Observed::NotRun => Conclusion::Unknown,
         Observed::Verdict(_) => Conclusion::Invalid,
     };
-    items.iter().map(one).max().unwrap_or(Conclusion::Valid)
+    // The order is valid, unknown, invalid, so the maximum is the worst verdict.
+    items
+        .iter()
+        .map(verdict_of)
+        .max()
+        .unwrap_or(Conclusion::Valid)
 }
 
 /// Explains each finding that lacks its expected verdict. A suite shows only this text, and not the
@@ -177,18 +186,19 @@ impl Finding {
             let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             item.command = format!("tribunal {line}");
             words.extend(["--out".to_owned(), args.out.to_string_lossy().into_owned()]);
-            let asked = child::run(&words, RUN_TIMEOUT, std::future::pending(), Stdio::piped());
-            let answered = block_on(asked)??;
+            let running = child::run(&words, RUN_TIMEOUT, std::future::pending(), Stdio::piped());
+            let finished = block_on(running)??;
             item.seconds = began.elapsed().as_secs_f64();
-            let verdict = answered.report.verdict.unwrap_or(Conclusion::Unknown);
-            item.reason = answered.explain();
-            item.run = answered.report.run;
+            let verdict = finished.report.verdict.unwrap_or(Conclusion::Unknown);
+            item.reason = finished.explain();
+            item.run = finished.report.run;
             item.observed = Observed::Verdict(verdict);
 
             // A finding may need several seeds. A control must be valid in its first run that has a
             // verdict.
-            let is_settled = self.expected == Conclusion::Valid && verdict != Conclusion::Unknown;
-            if verdict == self.expected || is_settled {
+            let is_control = self.expected == Conclusion::Valid;
+            let is_decided_control = is_control && verdict != Conclusion::Unknown;
+            if verdict == self.expected || is_decided_control {
                 break;
             }
         }

@@ -97,11 +97,11 @@ struct ListItem {
     /// The system that the item belongs to.
     #[serde(skip)]
     system: Option<String>,
-    /// The ways in which the item's protocol can be executed, which have nothing to do with
-    /// computers. For a system, these are `check`, `simulate` and `run`. For a seeded bug, they are
-    /// the ways that find it, as `LEGEND` explains. The text has them in brackets.
+    /// The words in brackets after the description. For a system, these are the commands that
+    /// support it: `check`, `simulate` and `run`. For a seeded bug, they are the ways that find it,
+    /// as `LEGEND` explains.
     #[serde(skip)]
-    hosts: Vec<&'static str>,
+    tags: Vec<&'static str>,
     /// The lines that follow the description in the text output.
     #[serde(skip)]
     facts: Vec<String>,
@@ -116,8 +116,8 @@ impl ListItem {
         self
     }
 
-    fn with_hosts(mut self, hosts: impl IntoIterator<Item = &'static str>) -> ListItem {
-        self.hosts.extend(hosts);
+    fn with_tags(mut self, tags: impl IntoIterator<Item = &'static str>) -> ListItem {
+        self.tags.extend(tags);
         self
     }
 
@@ -212,7 +212,7 @@ fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
         about,
         more,
         system: None,
-        hosts: Vec::new(),
+        tags: Vec::new(),
         facts: Vec::new(),
         links: Vec::new(),
     }
@@ -226,9 +226,9 @@ fn system_item(SystemEntry { model, server }: &SystemEntry) -> ListItem {
         "run": server.is_some(),
     });
     item("system", model.name(), model.about(), more)
-        .with_hosts(["check"])
-        .with_hosts(model.simulates().then_some("simulate"))
-        .with_hosts(server.is_some().then_some("run"))
+        .with_tags(["check"])
+        .with_tags(model.simulates().then_some("simulate"))
+        .with_tags(server.is_some().then_some("run"))
 }
 
 /// Returns the shipped manifests of third-party systems, which must be installed separately.
@@ -242,7 +242,7 @@ fn shipped_items() -> impl Iterator<Item = ListItem> {
         let needs = manifest.client_service().needs;
         let more = json!({ "check": false, "simulate": false, "run": true, "needs": needs });
         let about = format!("{} [{needs}]", manifest.about);
-        item("system", &manifest.name.0, &about, more).with_hosts(["run"])
+        item("system", &manifest.name.0, &about, more).with_tags(["run"])
     })
 }
 
@@ -274,7 +274,7 @@ fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
     );
     let listed = item("bug", bug.name, bug.about, more)
         .of_system(system)
-        .with_hosts(bug.hosts.iter().copied())
+        .with_tags(bug.hosts.iter().copied())
         .with_fact(effect)
         .with_fact(format!("source: {source}"));
     ListItem { links, ..listed }
@@ -338,11 +338,12 @@ fn checker_items(kind: &'static str, checkers: &[Checker]) -> Vec<ListItem> {
 
 /// Lists the settings of a model, and then those of its servers.
 fn setting_items(SystemEntry { model, server }: &SystemEntry) -> Vec<ListItem> {
-    let models = model.settings().iter();
-    let models = models.map(|setting| check_setting_item(model.as_ref(), setting));
-    let nodes = server.iter().flat_map(|runs| runs.settings);
-    let nodes = nodes.map(|setting| setting_item(model.name(), "run", setting.name, setting.about));
-    models.chain(nodes).collect()
+    let of_model = model.settings().iter();
+    let of_model = of_model.map(|setting| check_setting_item(model.as_ref(), setting));
+    let of_server = server.iter().flat_map(|server| server.settings);
+    let of_server =
+        of_server.map(|setting| setting_item(model.name(), "run", setting.name, setting.about));
+    of_model.chain(of_server).collect()
 }
 
 fn setting_item(system: &str, command: &str, name: &str, about: &str) -> ListItem {
@@ -460,7 +461,7 @@ fn table(items: &[ListItem], detail: Detail) -> String {
 
 /// Returns the texts of an item, each of which begins a new line in a terminal.
 fn parts(item: &ListItem, detail: Detail) -> Vec<String> {
-    let mut parts = vec![about(item)];
+    let mut parts = vec![description_with_tags(item)];
     parts.extend_from_slice(&item.facts);
     if detail == Detail::Full {
         parts.extend_from_slice(&item.links);
@@ -468,11 +469,10 @@ fn parts(item: &ListItem, detail: Detail) -> Vec<String> {
     parts
 }
 
-/// The description of an item, with the commands that support it.
-fn about(item: &ListItem) -> String {
-    match item.hosts.is_empty() {
+fn description_with_tags(item: &ListItem) -> String {
+    match item.tags.is_empty() {
         true => item.about.clone(),
-        false => format!("{} [{}]", item.about, item.hosts.join(", ")),
+        false => format!("{} [{}]", item.about, item.tags.join(", ")),
     }
 }
 

@@ -1,5 +1,18 @@
-//! Translates Maelstrom's flags and workloads into those of `run`, so that people can keep the
-//! commands in their scripts.
+//! Translates the flags of Maelstrom, Jepsen's workbench for toy servers, into those of `run`, so
+//! that people can keep the commands in their scripts. This happens before clap parses the command.
+//!
+//! ```text
+//! --node-count 3 --concurrency 2n    --nodes=3 --set=first-node=n0 --concurrency=6
+//! --latency 100                      --set=latency=100
+//! --log-stderr                       --set=unused=--log-stderr
+//! ```
+//!
+//! A flag becomes a flag of `run`, or a setting of the built-in manifest `maelstrom`. Flags without
+//! an effect here go into the setting `unused`, which the report lists.
+//!
+//! One flag may depend on another, as `2n` does on the number of nodes. So `Context::of` first
+//! reads the whole command. `Translation::add_flag` then translates each flag that
+//! `Context::translates_value_of` selects, and `add_plain` takes all other words.
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -40,7 +53,7 @@ const FAULT_FLAGS: [&str; 6] = [
     "--cuts",
 ];
 
-/// Maelstrom's defaults, which apply to a command that has Maelstrom's flag `--bin`.
+/// Maelstrom's defaults. The rate applies only to a command with Maelstrom's flag `--bin`.
 const DEFAULT_WORKLOAD: &str = "lin-kv";
 const DEFAULT_RATE: &str = "5";
 
@@ -58,16 +71,20 @@ struct Word {
 struct Context {
     nodes: u32,
     workload: String,
+    /// The length of the load.
     seconds: f64,
-    has_faults: bool,
+    /// True if any flag chooses faults.
+    has_fault_flag: bool,
+    /// True if the command names its program with Maelstrom's `--bin`, and not with `--program`.
+    /// Such a command was written for Maelstrom, and expects its default rate and no faults.
     has_maelstrom_defaults: bool,
     has_rate: bool,
     /// True if `--nodes` has names, such as `n1,n2`, instead of a number.
     has_node_names: bool,
     /// True if the command asks for partitions in a cluster of one node.
-    has_futile_nemesis: bool,
+    partitions_single_node: bool,
     /// True if the command asks for a rate of 0.
-    has_no_load: bool,
+    has_zero_rate: bool,
 }
 
 /// The arguments for `run` that have been translated so far.
@@ -108,7 +125,8 @@ pub fn translate(all: &mut Vec<OsString>, index: usize) {
 
 impl Word {
     fn parse(word: OsString) -> Word {
-        // One command at fly.io has an en dash in place of a hyphen.
+        // People copy their commands from the exercises at fly.io/dist-sys, and one of these has an
+        // en dash in place of a hyphen.
         let text = word.to_string_lossy().replace("–-nemesis", "--nemesis");
         match text.split_once('=') {
             Some((flag, value)) if flag.starts_with("--") => Word {
@@ -119,6 +137,7 @@ impl Word {
         }
     }
 
+    /// Returns the word in one piece again, with its `=value`.
     fn whole(&self) -> String {
         match &self.value {
             Some(value) => format!("{}={value}", self.text),
@@ -127,7 +146,7 @@ impl Word {
     }
 }
 
-/// Returns the value of the last of these flags.
+/// Returns the value of whichever of these flags comes last in `words`.
 fn value_of<'a>(words: &'a [Word], flags: &[&str]) -> Option<&'a str> {
     let is_flag = |word: &Word| flags.contains(&word.text.as_str());
     let index = words.iter().rposition(is_flag)?;
@@ -151,12 +170,13 @@ impl Context {
                 .unwrap_or(DEFAULT_WORKLOAD)
                 .to_owned(),
             seconds: seconds.unwrap_or(DEFAULT_SECONDS),
-            has_faults: given(&["--nemesis", "-f"]).is_some() || words.iter().any(is_about_faults),
+            has_fault_flag: given(&["--nemesis", "-f"]).is_some()
+                || words.iter().any(is_about_faults),
             has_maelstrom_defaults: given(&["--bin"]).is_some(),
             has_rate: given(&["--rate"]).is_some(),
             has_node_names: given(&["--nodes"]).is_some_and(|nodes| nodes.starts_with('n')),
-            has_futile_nemesis: nodes == 1 && given(&["--nemesis"]) == Some("partition"),
-            has_no_load: given(&["--rate"]) == Some("0"),
+            partitions_single_node: nodes == 1 && given(&["--nemesis"]) == Some("partition"),
+            has_zero_rate: given(&["--rate"]) == Some("0"),
         }
     }
 
@@ -167,14 +187,14 @@ impl Context {
             "--time-limit" | "--nemesis-interval" => true,
             "--availability" | "--latency" | "--latency-dist" | "--topology" => true,
             "--nodes" => self.has_node_names,
-            "--rate" => self.has_no_load,
+            "--rate" => self.has_zero_rate,
             _ => new_name_of(word).is_some(),
         }
     }
 
     /// Returns whether the run has faults. By default Maelstrom has none, and `run` has some.
     fn injects_faults(&self) -> bool {
-        self.has_faults || !self.has_maelstrom_defaults
+        self.has_fault_flag || !self.has_maelstrom_defaults
     }
 }
 
@@ -205,11 +225,12 @@ impl Translation {
         match flag {
             "--program" | "--bin" => self.add_program(value),
             "--workload" | "-w" => self.add_workload(value),
+            // With this flag, Maelstrom names its nodes from n0, and programs may rely on that.
             "--node-count" => {
                 self.push("--nodes", value);
                 self.set("first-node", "n0");
             }
-            "--nodes" => {
+            "--nodes" if context.has_node_names => {
                 self.push("--nodes", context.nodes);
                 if value.starts_with("n0") {
                     self.set("first-node", "n0");
@@ -217,21 +238,21 @@ impl Translation {
             }
             "--concurrency" => self.add_concurrency(value, context.nodes),
             "--time-limit" => self.push("--time", format!("{value}s")),
-            "--nemesis" if context.has_futile_nemesis => {
-                self.leave_out(flag, value);
+            "--nemesis" if context.partitions_single_node => {
+                self.add_unused(flag, value);
                 self.push("--faults", "none");
             }
-            // Without operations there would be no verdict.
-            "--rate" => {
-                self.leave_out(flag, value);
+            // Without operations there would be no verdict, so use a low rate instead.
+            "--rate" if context.has_zero_rate => {
+                self.add_unused(flag, value);
                 self.push("--rate", 1);
             }
             "--nemesis-interval" if context.injects_faults() => {
                 self.add_nemesis_interval(value, context.seconds);
             }
-            "--nemesis-interval" => self.leave_out(flag, value),
-            _ if is_unused(flag, &context.workload) => self.leave_out(flag, value),
-            // Any other flag is either renamed or becomes a setting of the adapter.
+            "--nemesis-interval" => self.add_unused(flag, value),
+            _ if is_unused(flag, &context.workload) => self.add_unused(flag, value),
+            // Any other flag is either renamed or becomes a setting of the manifest.
             _ => match new_name_of(flag) {
                 Some(new_name) => self.push(new_name, value),
                 None => self.set(flag.trim_start_matches('-'), value),
@@ -245,6 +266,7 @@ impl Translation {
         self.set("program", &full_path.to_string_lossy());
     }
 
+    /// Passes the workload to `run` under our name, and to the manifest under Maelstrom's.
     fn add_workload(&mut self, name: &str) {
         let known = WORKLOADS.iter().find(|(theirs, _)| *theirs == name);
         self.push("--workload", known.map_or(name, |(_, ours)| ours));
@@ -269,6 +291,7 @@ impl Translation {
 
         // At least one partition must fit, with a pause before and after it.
         let seconds = seconds.min(load_seconds / 3.0);
+        // `--fault-interval` is the time from one start to the next: a partition and a pause.
         self.push("--fault-interval", format!("{:.3}s", 2.0 * seconds));
         self.push("--fault-lasts", format!("{seconds:.3}s"));
     }
@@ -281,7 +304,7 @@ impl Translation {
         self.push("--set", format!("{setting}={value}"));
     }
 
-    fn leave_out(&mut self, flag: &str, value: &str) {
+    fn add_unused(&mut self, flag: &str, value: &str) {
         self.unused.push(format!("{flag}={value}"));
     }
 

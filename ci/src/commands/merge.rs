@@ -1,18 +1,21 @@
 //! `tribunal merge`: joins the results from several hosts into one table, one HTML page and one
 //! JUnit file.
 //!
-//! `--shard` splits a suite, a soak or a check into *parts*. Each part leaves a [`ShardResult`] in
-//! its folder, in which:
+//! `--shard` splits a suite, a soak or a check into *parts*, also called shards. A *split* is one
+//! such command with all its parts. Each part leaves a [`ShardResult`] in its folder, in which:
 //!
 //! - `of` is the command that was split, such as `soak raft --seed 7`;
 //! - `plan` is a digest of that command's options, entries or searches;
-//! - `shard` is the part's number, from 1, and the number of parts.
+//! - `shard` is the part's number, from 1, and the number of parts;
+//! - `summary` has a `ResultRow` for each entry, search or failed run. Its `kinds` are the failed
+//!   rows, grouped by the way in which they failed.
 //!
-//! The merged verdict is the worst of all parts. A part that is missing or unfinished makes it at
-//! least unknown.
+//! `run` groups the parts into splits. For each split, `problems_of` finds the parts that are
+//! missing, unfinished or duplicated, and `add_split` adds up the results. The merged verdict is
+//! the worst of all parts, and any problem makes it at least unknown.
 //!
 //! A soak also leaves a *memory*: a file with what it has learnt about a system's trigger points
-//! (*moments*).
+//! (*moments*). The memories of all parts are joined, so that the next soak can start from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -69,6 +72,7 @@ struct MergeReport {
 struct SplitCommand {
     /// The command, without the program's name.
     of: String,
+    /// The parts that were found, such as `2/4`.
     parts: Vec<String>,
     began_unix_ms: u64,
     /// The sum of the times on all hosts.
@@ -92,6 +96,8 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         let key = (part.of.clone(), part.plan.clone());
         splits.entry(key).or_default().push((file, part));
     }
+
+    // The report shows these paths, so write `merged.html` for `./merged.html`.
     let out = args.out.strip_prefix(".").unwrap_or(&args.out);
     let mut merged = MergeReport {
         splits: Vec::new(),
@@ -109,33 +115,25 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         merged.add_split(command, parts, problems.is_empty());
         merged.problems.extend(problems);
     }
+
     let (mut verdict, mut reason) = merged.summary.verdict();
     if !merged.problems.is_empty() {
         verdict = verdict.max(Conclusion::Unknown);
         reason = Some(merged.problems.join("; "));
     }
+
     fs::create_dir_all(&args.out).map_err(|error| write_error(&args.out, &error))?;
-    for mut memory in memories.into_values() {
-        let file = MomentMemory::file_in(out, &memory.system);
-        // Keep what the folder already holds: the next night's soak may start from it.
-        if let Some(earlier) = MomentMemory::read(&file)? {
-            memory.join(earlier);
-        }
-        memory.write(&file)?;
-        merged
-            .summary
-            .moments
-            .push(MomentSummary::new(&memory, file));
-    }
+    merged.save_memories(memories, out)?;
     merged.write(verdict, out)?;
-    let written = merged.write_job_summary(verdict);
+    // Print the result even if GitHub's summary cannot be written, and return that error last.
+    let job_summary_written = merged.write_job_summary(verdict);
     let answer = CliOutput::new("merge", verdict, reason, began.elapsed(), merged);
     answer.print(format, |merged| merged.show(verdict))?;
-    written.map(|()| verdict)
+    job_summary_written.map(|()| verdict)
 }
 
-/// Joins the files in which the soaks in these folders recorded what they learnt about each
-/// system's trigger points.
+/// Joins the memories in these folders into one for each system. A file that cannot be read is
+/// added to `problems`.
 fn join_memories(
     folders: BTreeSet<&Path>,
     problems: &mut Vec<String>,
@@ -200,15 +198,17 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
             }
         }
     }
+
     // Together, the parts must have a result row for each entry of a suite, or each search of a
-    // check. Each part gives the expected number in `pieces`. A part has 0 there if rows may be
-    // missing, as in a soak or after a violation, and then the rows are not counted.
+    // check. Every part has that total in `pieces`. A part has 0 there if rows may be missing, as
+    // in a soak or after a violation. One such part is enough to skip the count.
     let rows = parts
         .iter()
         .flat_map(|(_, part)| part.summary.rows())
         .count();
     let expected = parts.iter().map(|(_, part)| part.pieces).min().unwrap_or(0);
-    if problems.is_empty() && expected != 0 && expected != rows {
+    let must_have_all_rows = expected != 0;
+    if problems.is_empty() && must_have_all_rows && expected != rows {
         problems.push(format!(
             "the parts of {of} have {rows} of its {expected} entries"
         ));
@@ -223,12 +223,13 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
 fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     let file = output::shell_path(file);
     for mut group in std::mem::take(&mut part.earlier_violations) {
-        let known = part
-            .summary
-            .kinds
-            .iter()
-            .filter(|it| it.verdict == group.verdict);
-        let known = BTreeSet::from_iter(known.flat_map(|it| &it.runs).map(ResultRow::title));
+        let groups = part.summary.kinds.iter();
+        let with_same_verdict = groups.filter(|it| it.verdict == group.verdict);
+        let known = BTreeSet::from_iter(
+            with_same_verdict
+                .flat_map(|it| &it.runs)
+                .map(ResultRow::title),
+        );
         group.runs.retain(|row| !known.contains(&row.title()));
         for row in &mut group.runs {
             row.why +=
@@ -240,8 +241,8 @@ fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     }
 }
 
-/// Returns the command that runs a missing part. The command writes next to `file`, which holds
-/// another part of the same split.
+/// Returns the command that runs a missing or unfinished part. `other` is any part of the same
+/// split, and supplies the options. The command writes next to that part's `file`.
 fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> String {
     let folder = file.parent().filter(|it| *it != Path::new(""));
     let out = output::shell_path(folder.unwrap_or(Path::new(".")));
@@ -250,8 +251,10 @@ fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> St
         format!("--shard {number}/{count} --out {out}"),
     );
 
-    // The words may end with `--` and the user's test command, after which no flag can follow.
+    // `words` is the saved command line. It is empty if `of` has all options, or in a soak from an
+    // earlier version.
     match other.words.split_first() {
+        // The words may end with `--` and the user's test command, so the flags must come first.
         Some((command, rest)) => {
             let rest = joined(rest.iter().map(output::shell_word), " ");
             format!("{program} {command} {flags} {rest}")
@@ -268,9 +271,15 @@ impl MergeReport {
     /// Adds the parts of one command. `has_all_parts` is true if none is missing, unfinished or
     /// duplicated.
     ///
-    /// Some things must happen in only one of the parts, so only `merge` can find them missing: a
-    /// client request and each goal in a check, and each kind of fault and each assertion in a
-    /// soak.
+    /// Some things must happen at least once, and any part will do. So only `merge` can find that
+    /// they never did. Each such *miss* becomes a failed result:
+    ///
+    /// | command | happened in no part | verdict |
+    /// |---|---|---|
+    /// | check | a client's request | unknown |
+    /// | check | a goal | invalid |
+    /// | soak | the effect of a kind of fault | unknown |
+    /// | soak | an assertion that must be met | unknown |
     fn add_split(&mut self, of: String, parts: Vec<ShardFile>, has_all_parts: bool) {
         let mut split = SplitCommand {
             of,
@@ -280,9 +289,11 @@ impl MergeReport {
         // The goals of a check, or the kinds of fault of a soak.
         let missed_by_each = parts.iter().map(|(_, part)| &part.missed).cloned();
         let missed_by_all = missed_by_each.reduce(|one, other| &one & &other);
-        // `None` if no search allowed client requests.
+        // A part has `None` if none of its searches allowed requests. Among the other parts, the
+        // maximum is true if any had a request.
         let has_requests = parts.iter().filter_map(|(_, part)| part.has_requests).max();
         let lacks_requests = has_requests == Some(false);
+        // A part does not name its kind of command, but only a check counts states.
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
 
@@ -318,7 +329,7 @@ impl MergeReport {
             for name in missed.into_iter().flatten() {
                 self.add_miss(&mut split, kind, name, verdict);
             }
-            // Only soaks have assertions, so `verdict` is unknown here.
+            // Only soaks have assertions, so these misses get the `verdict` for a soak: unknown.
             for unmet in assertions.iter().filter(|it| it.runs == 0) {
                 self.add_miss(
                     &mut split,
@@ -354,6 +365,24 @@ impl MergeReport {
         });
     }
 
+    /// Writes the memories to `folder`, and adds a summary of each to the report.
+    fn save_memories(
+        &mut self,
+        memories: BTreeMap<String, MomentMemory>,
+        folder: &Path,
+    ) -> anyhow::Result<()> {
+        for mut memory in memories.into_values() {
+            let file = MomentMemory::file_in(folder, &memory.system);
+            // Keep what the folder already holds: the next night's soak may start from it.
+            if let Some(earlier) = MomentMemory::read(&file)? {
+                memory.join(earlier);
+            }
+            memory.write(&file)?;
+            self.summary.moments.push(MomentSummary::new(&memory, file));
+        }
+        Ok(())
+    }
+
     fn heading(&self, verdict: Conclusion) -> String {
         let (verdicts, problems) = (self.summary.verdicts, self.problems.len());
         let problems = match problems {
@@ -367,6 +396,7 @@ impl MergeReport {
         format!("{verdict}: {problems}{results}: {verdicts}")
     }
 
+    /// Returns the table of splits: the headings, and a line for each split.
     fn rows(&self) -> Vec<[String; 6]> {
         let heads = ["what", "parts", "results", "states", "time", "began"];
         let rows = self.splits.iter().map(|split| {
@@ -382,6 +412,7 @@ impl MergeReport {
         [heads.map(str::to_owned)].into_iter().chain(rows).collect()
     }
 
+    /// Returns the report as text for the terminal.
     fn show(&self, verdict: Conclusion) -> String {
         let table = output::table(Builder::from_iter(self.rows()));
         let mut text = format!("{}\n\n{table}\n", self.heading(verdict));
@@ -400,6 +431,7 @@ impl MergeReport {
         format!("{text}\n\nreport:  {page}\njunit:   {junit}{next}")
     }
 
+    /// Writes the HTML page and the JUnit file.
     fn write(&self, verdict: Conclusion, folder: &Path) -> anyhow::Result<()> {
         let top = PageTop {
             heading: self.heading(verdict),
@@ -416,6 +448,7 @@ impl MergeReport {
         Ok(())
     }
 
+    /// In GitHub Actions, appends the text of the report to the summary of the job.
     fn write_job_summary(&self, verdict: Conclusion) -> anyhow::Result<()> {
         if let Some(file) = env::var_os(GITHUB_SUMMARY).filter(|file| !file.is_empty()) {
             let writing = || format!("write the summary of the job to {}", file.display());
@@ -428,6 +461,7 @@ impl MergeReport {
         Ok(())
     }
 
+    /// Returns a JUnit test case for each problem and each result row.
     fn test_cases(&self) -> Vec<TestCase> {
         let problems = self.problems.iter().map(|problem| TestCase {
             verdict: Some(Conclusion::Unknown),

@@ -168,20 +168,24 @@ pub fn main(words: &[OsString]) -> u8 {
         return tribunal_containers::run_helper(&words[2..]);
     }
 
-    let command = words.get(command_index(words));
-    let command = command.map(|word| word.to_string_lossy().into_owned());
-    let command = command.unwrap_or_default();
+    // An error in JSON names its command, even if the rest of the line cannot be parsed.
+    let command_name = words.get(command_index(words));
+    let command_name = command_name.map(|word| word.to_string_lossy().into_owned());
+    let command_name = command_name.unwrap_or_default();
     let cli = match Cli::read(words.iter().cloned()) {
         Ok(cli) => cli,
         Err(error) => {
             if error.use_stderr() && asks_for_json(words) {
                 let error = error.render().to_string();
                 let error = exit::first_lines(&error, 1);
-                output::print_error(&command, error.trim_start_matches("error: "));
+                output::print_error(&command_name, error.trim_start_matches("error: "));
             }
             return print_clap_error(&error);
         }
     };
+
+    // `run` starts these two commands as child processes. They give no verdict, and have their own
+    // exit codes.
     if let CliCommand::Node(options) = &cli.command {
         return node::run(options);
     }
@@ -193,13 +197,14 @@ pub fn main(words: &[OsString]) -> u8 {
             Err(error) => exit::report_error(&exit::usage(error.to_string())),
         };
     }
+
     log::init(LevelFilter::WARN);
     let format = cli.format;
     match cli.run() {
         Ok(conclusion) => exit::code(conclusion),
         Err(error) => {
             if format == OutputFormat::Json {
-                output::print_error(&command, &format!("{error:#}"));
+                output::print_error(&command_name, &format!("{error:#}"));
             }
             exit::report_error(&error)
         }
@@ -236,12 +241,19 @@ pub fn usage_error(words: &[String]) -> Option<String> {
 const QUANTITIES: [&str; 6] = ["N", "R", "S", "TIME", "SIZE", "MS"];
 
 impl Cli {
-    /// Parses a command line. Quantities accept `-1`, which clap would take for another flag.
+    /// Parses a command line. Around clap's own work, this does four things:
+    ///
+    /// 1. It translates Maelstrom's flags, and a former spelling.
+    /// 2. It learns the names of the faults that a manifest defines.
+    /// 3. It lets quantities take a value such as `-1`, which clap would take for another flag. The
+    ///    error can then say that the value is wrong.
+    /// 4. It replaces clap's suggestions for a mistyped word.
     pub fn read(words: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Cli, clap::Error> {
         let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
         let index = command_index(&words);
         maelstrom::translate(&mut words, index);
         respell_keep_all(&mut words, index);
+
         let takes_faults =
             |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
         if words.get(index).is_some_and(takes_faults) {
@@ -249,6 +261,7 @@ impl Cli {
             // is parsed.
             tribunal_catalog::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
+
         // Allow values that begin with a hyphen only if a negative number was typed. Otherwise a
         // flag that lacks its value would consume the next flag.
         let has_negative_number = words.iter().any(|word| is_negative(word));
@@ -256,15 +269,16 @@ impl Cli {
             let name = arg.get_value_names().and_then(|names| names.first());
             name.is_some_and(|name| QUANTITIES.contains(&name.as_str()))
         };
-        let command = help::lay_out(Cli::command(), &words).mut_subcommands(|command| {
+        let parser = help::lay_out(Cli::command(), &words).mut_subcommands(|command| {
             command.mut_args(|arg| {
-                let takes_any =
-                    arg.is_allow_hyphen_values_set() || is_quantity(&arg) && has_negative_number;
-                arg.allow_hyphen_values(takes_any)
+                let may_be_negative = has_negative_number && is_quantity(&arg);
+                let allows_hyphen = arg.is_allow_hyphen_values_set() || may_be_negative;
+                arg.allow_hyphen_values(allows_hyphen)
             })
         });
-        let read = command.try_get_matches_from(&words);
-        Cli::from_arg_matches(&read.map_err(|error| with_suggestion(error, words.get(index)))?)
+
+        let matches = parser.try_get_matches_from(&words);
+        Cli::from_arg_matches(&matches.map_err(|error| with_suggestion(error, words.get(index)))?)
     }
 
     /// Returns the reason why a `run` command would be refused before it starts, if it would be.

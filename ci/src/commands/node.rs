@@ -1,6 +1,14 @@
 //! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Runs start it for each
 //! node, and users can start it by hand. It is part of the system under test, and checks nothing;
 //! see [`tribunal_runtime::runtime`].
+//!
+//! This file turns the flags into the runtime's `Options`, and starts the node in one of three
+//! modes:
+//!
+//! - Normally, the node serves peers and clients over the network.
+//! - With `--instances`, it does so with a separate instance of the protocol for each key.
+//! - With `--led`, it replays a path from a model check, such as a counterexample. The harness
+//!   sends it every input on standard input.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -142,47 +150,49 @@ pub struct NodeOptions {
     pub exit_with_parent: bool,
 }
 
+/// Returns the default length of the timer that `span` selects, in milliseconds.
 fn default_ms(span: fn(TimerConfig) -> Duration) -> u64 {
     u64::try_from(span(TimerConfig::default()).as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Runs the node, and returns the exit code of [`tribunal_runtime::runtime::serve`].
-pub fn run(options: &NodeOptions) -> u8 {
+pub fn run(flags: &NodeOptions) -> u8 {
     // The harness saves this output as the node's log.
     log::init(LevelFilter::INFO);
-    start(options).unwrap_or_else(|error| report_error(&error))
+    start(flags).unwrap_or_else(|error| report_error(&error))
 }
 
-fn start(options: &NodeOptions) -> anyhow::Result<u8> {
+fn start(flags: &NodeOptions) -> anyhow::Result<u8> {
     let systems = registered::all_servers();
-    let system = *find(NameKind::System, &options.system, &systems, |system| {
+    let system = *find(NameKind::System, &flags.system, &systems, |system| {
         system.name
     })?;
-    let runtime_options = runtime_options(options)?;
-    // With `--led`, the harness leads the node through a model's path: it sends every input on
-    // standard input.
+    let runtime_options = runtime_options(flags)?;
+
+    // `--led` has the name and the bounds of the checked model, so that this node is configured as
+    // it was in the search.
     #[cfg(unix)]
-    if let Some(led) = &options.led {
+    if let Some(led) = &flags.led {
         let ScriptedModel { model, bounds } = serde_json::from_str(led)?;
         let model = tribunal_catalog::model(&model)?;
-        let config = model.config(&bounds, options.bug.as_deref(), NodeId(options.node));
+        let config = model.config(&bounds, flags.bug.as_deref(), NodeId(flags.node));
         let config = config.context("this model configures no process")?;
         return Ok(system.follow(runtime_options, config));
     }
-    if let Some(bug) = options.bug.as_deref() {
+
+    // Refuse a bug that this system does not have.
+    if let Some(bug) = flags.bug.as_deref() {
         lookup::bug(system.name, system.bugs, bug)?;
     }
-    // With `--instances`, the node runs a separate instance of the protocol for each key of the
-    // requests.
-    if !options.instances {
-        return serve(system, runtime_options, options);
+    if !flags.instances {
+        return serve(system, runtime_options, flags);
     }
 
-    let own = registered::own_protocol(system.name);
-    let Some(of_instances) = own.and_then(|it| it.instance_server) else {
+    let protocol = registered::own_protocol(system.name);
+    let Some(instance_server) = protocol.and_then(|it| it.instance_server) else {
         refuse!("{} has no instances; leave out --instances", system.name);
     };
-    serve(of_instances, runtime_options, options)
+    serve(instance_server, runtime_options, flags)
 }
 
 #[cfg(unix)]
@@ -195,50 +205,52 @@ fn serve(system: &BuiltIn, options: Options, flags: &NodeOptions) -> anyhow::Res
     served.map_err(|error| usage(error.to_string()))
 }
 
+/// Nodes do not run on Windows. `check_platform` returns the error that says so.
 #[cfg(windows)]
 fn serve(_: &BuiltIn, _: Options, _: &NodeOptions) -> anyhow::Result<u8> {
     tribunal_campaign::check_platform().map(|()| tribunal_runtime::options::EXIT_REFUSED)
 }
 
-fn runtime_options(options: &NodeOptions) -> anyhow::Result<Options> {
+fn runtime_options(flags: &NodeOptions) -> anyhow::Result<Options> {
     let mut peers = BTreeMap::new();
-    for (peer, address) in &options.peers {
+    for (peer, address) in &flags.peers {
         if peers.insert(NodeId(*peer), *address).is_some() {
             refuse!("--peer {peer}=… is given twice");
         }
     }
     Ok(Options {
-        node: NodeId(options.node),
-        cluster: options.cluster.clone(),
-        peer_listen: options.listen,
-        client_listen: options.client,
+        node: NodeId(flags.node),
+        cluster: flags.cluster.clone(),
+        peer_listen: flags.listen,
+        client_listen: flags.client,
         peers,
-        data: options.data.clone(),
+        data: flags.data.clone(),
         spans: TimerConfig {
-            heartbeat: Duration::from_millis(options.heartbeat_ms),
-            election: Duration::from_millis(options.election_ms),
-            retry: Duration::from_millis(options.retry_ms),
+            heartbeat: Duration::from_millis(flags.heartbeat_ms),
+            election: Duration::from_millis(flags.election_ms),
+            retry: Duration::from_millis(flags.retry_ms),
         },
-        seed: options.seed,
-        checkpoint_bytes: options.checkpoint_bytes,
+        seed: flags.seed,
+        checkpoint_bytes: flags.checkpoint_bytes,
         disk: SlowDisk {
-            delay: Duration::from_millis(options.disk_delay_ms),
-            jitter: Duration::from_millis(options.disk_jitter_ms),
+            delay: Duration::from_millis(flags.disk_delay_ms),
+            jitter: Duration::from_millis(flags.disk_jitter_ms),
         },
-        crashable: options.crashable,
+        crashable: flags.crashable,
         clock: ClockOptions {
-            unit: Duration::from_millis(options.clock_unit_ms),
-            offset_ms: options.clock_offset_ms,
+            unit: Duration::from_millis(flags.clock_unit_ms),
+            offset_ms: flags.clock_offset_ms,
+            // Only a seeded bug uses a clock that can be set. The runtime turns this on for it.
             can_be_set: false,
         },
-        trace: options.trace.clone(),
-        bug: options.bug.clone(),
+        trace: flags.trace.clone(),
+        bug: flags.bug.clone(),
         compaction: Compaction {
-            after: options.compact_after,
-            keep: options.compact_keep,
+            after: flags.compact_after,
+            keep: flags.compact_keep,
         },
-        settings: SettingArg::settings(&options.set),
-        mutant: options.mutant,
+        settings: SettingArg::settings(&flags.set),
+        mutant: flags.mutant,
     })
 }
 

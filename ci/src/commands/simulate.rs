@@ -1,4 +1,13 @@
-//! `tribunal simulate`: seeded runs of a larger cluster in virtual time.
+//! `tribunal simulate`: runs a system's model in virtual time, once for each seed. Each seed
+//! chooses a cluster, its faults and one order of events at random, so the clusters can be larger
+//! than those of a search.
+//!
+//! The simulator itself is in another crate. This file turns the flags into its options, shows its
+//! progress, and prints its report with a command that repeats it. There are two entry points,
+//! which both call `SimulateArgs::run_seeds`:
+//!
+//! - `run` is the command.
+//! - `for_check` serves `tribunal check`, which simulates batches of seeds as well as searching.
 
 pub(crate) mod show;
 
@@ -27,7 +36,7 @@ use tribunal_workload::WorkloadInfo;
 use super::check::{check_error, check_settings, parse_setting, setting_flags, time_and_left};
 use super::watchdog::{Findings, Watchdog};
 
-const SEEDS: Seeds = Seeds {
+const DEFAULT_SEEDS: Seeds = Seeds {
     first: 1,
     last: 1_000,
 };
@@ -41,7 +50,7 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Seeds to run, both ends included
-    #[arg(long, value_name = "A..B", default_value_t = SEEDS, value_parser = parse_seeds)]
+    #[arg(long, value_name = "A..B", default_value_t = DEFAULT_SEEDS, value_parser = parse_seeds)]
     pub seeds: Seeds,
     /// Run only this seed, or the first of `--seed-count`
     #[arg(long, short, value_name = "S", value_parser = in_range(0..=u64::MAX), conflicts_with = "seeds")]
@@ -113,6 +122,7 @@ fn simulate(
 ) -> anyhow::Result<Conclusion> {
     let system = args.model()?;
     let options = args.options(system.as_ref())?;
+    // The settings from `--set`. Each seed chooses the others.
     let fixed = check_settings(system.as_ref(), &args.set)?;
     path_page::check_target(args.html.as_deref())?;
     let Seeds { first, last } = args.chosen_seeds();
@@ -122,29 +132,32 @@ fn simulate(
     if let (None, Some(note)) = (&args.events, single_seed_hint(args.seeds)) {
         eprintln!("{note}");
     }
-    let report = args.run_seeds(system.as_ref(), &fixed, &options, None, findings)?;
+
+    let stage_of_check = None;
+    let report = args.run_seeds(system.as_ref(), &fixed, &options, stage_of_check, findings)?;
     if let Some(file) = &args.events {
+        // Run the seed again, and this time record its events.
         let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
         let written = output::write_atomic(file, &text.collect::<String>());
         written.map_err(|error| write_error(file, &error))?;
     }
+
     let repeat = args.command_for(&report);
-    let answer = show::to_json(&*system, &report, &repeat);
-    // The watchdog has already printed a report.
+    let json = show::to_json(&*system, &report, &repeat);
+    // The watchdog may have given up just now, and printed a report. Only one may be printed.
     if !findings.claim_report() {
-        return Ok(answer.verdict);
+        return Ok(json.verdict);
     }
-    // Without `--html`, the text says how to get a picture of a violation.
-    let picture = args.html.is_none();
-    output::emit(format, &answer, || {
-        show::to_text(&*system, &report, &repeat, picture)
+    let suggests_html = args.html.is_none();
+    output::emit(format, &json, || {
+        show::to_text(&*system, &report, &repeat, suggests_html)
     })?;
-    path_page::write_if_asked(args.html.as_deref(), &answer)?;
-    Ok(answer.verdict)
+    path_page::write_if_asked(args.html.as_deref(), &json)?;
+    Ok(json.verdict)
 }
 
-/// The options that all seeds of a check share.
+/// The options of `tribunal check` that apply to all its batches of seeds.
 pub struct SeedSource<'a> {
     pub system: &'a str,
     pub bug: Option<&'a str>,
@@ -152,7 +165,8 @@ pub struct SeedSource<'a> {
     pub shorten: Option<Time>,
 }
 
-/// Runs these seeds for a check. `stage` names their place in the check, for the progress line.
+/// Runs one batch of seeds for a check, as `tribunal simulate` would with its default flags.
+/// `stage` is the name of the batch in the progress line.
 pub fn for_check(
     source: &SeedSource<'_>,
     seeds: Seeds,
@@ -186,10 +200,12 @@ pub fn for_check(
     })
 }
 
-/// A finished simulation, and the command that repeats it or its failing seed.
+/// The result of one batch of seeds in a check.
 pub struct SeedRun {
     pub report: Report,
+    /// The command that repeats the failing seed, or else the whole batch.
     pub repeat: String,
+    /// The time limit of the batch; `Duration::MAX` if it had none.
     pub limit: Duration,
 }
 
@@ -201,13 +217,13 @@ impl SeedRun {
     /// Returns whether Ctrl-C ended the simulation: it stopped early without a failure, and before
     /// its time limit.
     pub fn is_interrupted(&self) -> bool {
-        let are_all = self.report.seeds_run == self.report.seeds.count();
-        !are_all && !self.has_failed() && self.report.time < self.limit
+        let have_all_run = self.report.seeds_run == self.report.seeds.count();
+        !have_all_run && !self.has_failed() && self.report.time < self.limit
     }
 }
 
-/// Returns the progress line. `stage` names the place of these seeds in a check, because the time
-/// left applies only to them.
+/// Returns the progress line. In a check, it begins with `stage`, the name of the batch, to show
+/// that the time left is only that of the batch.
 fn progress_text(
     progress: &Progress,
     options: &SimulateOptions,
@@ -217,16 +233,17 @@ fn progress_text(
     if progress.shortening {
         return "looking for a shorter counterexample".to_owned();
     }
-    let all = options.seeds.count();
-    let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
-    let left = Duration::try_from_secs_f64(left).ok();
+    let total = options.seeds.count();
+    let seconds_needed = total.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
+    // `None` while no speed is known.
+    let needed = Duration::try_from_secs_f64(seconds_needed).ok();
 
     // Omit the total number of seeds if the time limit will end the simulation before they have all
     // run.
     let until_limit = options.timeout.map(|limit| limit.saturating_sub(time));
-    let (of_all, left) = match until_limit.filter(|it| left.is_none_or(|left| *it < left)) {
+    let (of_all, left) = match until_limit.filter(|it| needed.is_none_or(|needed| *it < needed)) {
         Some(until_limit) => (String::new(), Some(until_limit)),
-        None => (format!(" of {}", with_commas(all)), left),
+        None => (format!(" of {}", with_commas(total)), needed),
     };
 
     let count = with_commas(progress.seeds) + &of_all;
@@ -256,6 +273,8 @@ fn parse_faults(text: &str) -> Result<SimulatedFaults, String> {
 }
 
 impl SimulateArgs {
+    /// Runs the seeds, and shows their progress. A violation is printed and stored in `findings` as
+    /// soon as it is found, so that it is not lost if the watchdog ends the shortening.
     fn run_seeds(
         &self,
         system: &dyn System,
@@ -264,9 +283,8 @@ impl SimulateArgs {
         stage: Option<&str>,
         findings: &Findings,
     ) -> anyhow::Result<Report> {
-        // The message for the first Ctrl-C.
-        let first = "no further seed starts, and the report covers those that ran";
-        let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+        let on_first_ctrl_c = "no further seed starts, and the report covers those that ran";
+        let (interrupt, _runtime) = Interrupt::listen_blocking(on_first_ctrl_c)?;
         let (began, line) = (Instant::now(), RefCell::new(ProgressLine::new()));
         let on_violation = |seed: u64, violation: &Violation| {
             let named = (violation.property, &*violation.why);
@@ -292,10 +310,17 @@ impl SimulateArgs {
         report.map_err(check_error)
     }
 
-    /// Returns the model, with clients that perform the workloads of `run`.
+    /// Returns the model, and decides what its clients do. A model has its own short list of
+    /// operations, which `tribunal check` uses. Its clients can also perform the workloads of
+    /// `tribunal run`.
+    ///
+    /// | flags | operations |
+    /// |---|---|
+    /// | a `--set` that varies the model's own operations | the model's own |
+    /// | `--workload` | that workload |
+    /// | neither | the model's own in half of the seeds, and any supported workload in the others |
     fn model(&self) -> anyhow::Result<Box<dyn System>> {
         let mut model = tribunal_catalog::model(&self.system)?;
-        // Such a setting needs the model's own operations, so use no workload.
         if let Some((name, _)) = self
             .set
             .iter()
@@ -306,14 +331,20 @@ impl SimulateArgs {
             }
             return Ok(model);
         }
-        let (server, all) = (
-            tribunal_catalog::find(&self.system).ok(),
-            tribunal_workload::all(),
-        );
+
+        // Offer the workloads that the system supports as real processes. The model returns the
+        // names of those that it can simulate.
+        let server = tribunal_catalog::find(&self.system).ok();
         let fits = |it: &&WorkloadInfo| server.as_ref().is_some_and(|server| server.supports(it));
+        let all = tribunal_workload::all();
         let all: Vec<_> = all.into_iter().filter(fits).collect();
-        // `true`: half of the seeds keep the model's own operations.
-        let known = model.use_workloads(all.iter().map(|it| it.for_simulator()).collect(), true);
+        let keeps_own_operations = true;
+        let known = model.use_workloads(
+            all.iter().map(|it| it.for_simulator()).collect(),
+            keeps_own_operations,
+        );
+
+        // With `--workload`, look its name up among those, and replace them with that one.
         if let Some(name) = &self.workload {
             if known.is_empty() {
                 refuse!(
@@ -324,14 +355,17 @@ impl SimulateArgs {
             let what = format!("workload of the model of {}", self.system);
             let name = lookup::find(NameKind::Other(&what), name, &known, |name| name)?;
             let chosen = all.iter().filter(|it| it.name == *name);
-            // `false`: all seeds use the chosen workload.
-            model.use_workloads(chosen.map(|it| it.for_simulator()).collect(), false);
+            let keeps_own_operations = false;
+            model.use_workloads(
+                chosen.map(|it| it.for_simulator()).collect(),
+                keeps_own_operations,
+            );
         }
         Ok(model)
     }
 
-    /// Returns whether a setting chooses among the operations of `check`, which a workload would
-    /// replace.
+    /// Returns whether a setting varies the model's own operations. A workload would replace those,
+    /// so that the setting had no effect.
     fn chooses_operations(&self, setting: &str) -> bool {
         matches!(
             (&*self.system, setting),
@@ -356,7 +390,7 @@ impl SimulateArgs {
             return self.seeds;
         }
 
-        let first = self.seed.unwrap_or(SEEDS.first);
+        let first = self.seed.unwrap_or(DEFAULT_SEEDS.first);
         let last = first.saturating_add(self.seed_count.unwrap_or(1) - 1);
         Seeds { first, last }
     }

@@ -1,8 +1,9 @@
 //! `tribunal suite`: runs commands with expected verdicts, for CI.
 //!
-//! Each command of a suite is an *entry*. An entry passes if its verdict is the expected one. It
-//! may run with several seeds, and then says how many of them must have that verdict. With
-//! `every_seed`, it runs all of them, to measure how often and how fast they find a bug.
+//! Each command of a suite is an *entry*. An entry passes if its verdict is the expected one. Its
+//! own `conclusion` is then valid, even if it expected a violation. It may run with several seeds,
+//! and then says how many of them must have that verdict. With `every_seed`, it runs all of them,
+//! to measure how often and how fast they find a bug.
 //!
 //! A *baseline* is the saved result of an earlier execution of the suite. `--shard` splits a suite
 //! among hosts, and the command `tribunal merge` then joins their result files.
@@ -146,7 +147,7 @@ pub fn run(
     for file in &args.files {
         entries.extend(file::read(file, validate)?);
     }
-    let all = entries.len();
+    let unfiltered_count = entries.len();
     entries = filter::select(entries, &args.tag, &args.only)?;
     if let Some(most) = args.max_seeds {
         let fewer = entries.into_iter();
@@ -171,18 +172,12 @@ pub fn run(
     }
     tribunal_plan::folder::create_out(&args.out)
         .map_err(|error| create_error(&args.out, &error))?;
-    // Check that all output files can be written before any entry runs.
-    let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
-    let baselines = baselines.filter(|_| args.save_baseline);
-    let has_page = entries.iter().any(|entry| entry.every_seed);
-    let page = has_page.then(|| page_path(&args));
-    for path in baselines.chain(args.junit.clone()).chain(page) {
-        output::can_write(&path).map_err(|error| write_error(&path, &error))?;
-    }
+    check_outputs_are_writable(&entries, &args)?;
 
+    // `part` keeps the result file up to date while the entries run.
     let mut part = SuitePart::begin(result_file, &entries, &args)?;
     let compared = args.compare.then_some(&baseline);
-    let left_out = all - entries.len();
+    let left_out = unfiltered_count - entries.len();
     let running = run_all(entries, left_out, &args, compared, &mut part, format);
     let items = block_on(running)??;
 
@@ -197,10 +192,22 @@ pub fn run(
     let reason = Some(format!("{unknown} of {} entries are unknown", items.len()));
     let time = began.elapsed();
     let answer = CliOutput::new("suite", verdict, reason, time, SuiteJson { items, page });
-    answer.print(format, |all| {
-        show::summary(&all.items, all.page.as_deref(), time)
+    answer.print(format, |results| {
+        show::summary(&results.items, results.page.as_deref(), time)
     })?;
     saved.and(written_page).map(|_| verdict)
+}
+
+/// Fails if an output file cannot be written, so that the user learns of it before any entry runs.
+fn check_outputs_are_writable(entries: &[SuiteEntry], args: &SuiteArgs) -> anyhow::Result<()> {
+    let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
+    let baselines = baselines.filter(|_| args.save_baseline);
+    let has_page = entries.iter().any(|entry| entry.every_seed);
+    let page = has_page.then(|| page_path(args));
+    for path in baselines.chain(args.junit.clone()).chain(page) {
+        output::can_write(&path).map_err(|error| write_error(&path, &error))?;
+    }
+    Ok(())
 }
 
 fn count(items: &[EntryResult], conclusion: Conclusion) -> usize {
@@ -213,6 +220,7 @@ fn page_path(args: &SuiteArgs) -> PathBuf {
     args.out.join(format!("{}.html", suite.to_string_lossy()))
 }
 
+/// Writes the HTML page with the table of bugs, if there is one, and returns its path.
 fn write_page(items: &[EntryResult], args: &SuiteArgs) -> anyhow::Result<Option<PathBuf>> {
     let path = page_path(args);
     let suite = path.file_stem().unwrap_or_default().to_string_lossy();
@@ -281,6 +289,7 @@ async fn run_all(
     }
     let mut failed = count(&items, Conclusion::Invalid) as u32;
 
+    // The entries still to run, each with its position, which its result keeps as `place`.
     let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
     waiting.retain(|(place, _)| items.iter().all(|it| it.place != *place));
     let shared = Arc::new(args.clone());

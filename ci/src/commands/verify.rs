@@ -1,7 +1,7 @@
 //! `tribunal verify`: checks recorded histories.
 //!
 //! A history is a file, several files, or the folder of a run, whose own verdict is shown too. If
-//! one history cannot be read, the others are still checked, but there is no joint verdict.
+//! one history cannot be read, the others are still checked, but there is no overall verdict.
 //!
 //! The log of another tool is often ambiguous. A read of nil, for example, may mean that the key
 //! was empty, or that the result is unknown. Such a file raises a *question*, whose *answers* are
@@ -14,8 +14,9 @@
 //!                      └──── an answer ────┘
 //! ```
 //!
-//! The lower line leads backwards: each answer makes a new reading, which is loaded and checked in
-//! turn. Only one of the readings is explained.
+//! Loading and checking may both raise a question. Each answer then leads back, along the lower
+//! line, to a new reading. `resolution` makes one result of all readings, and only that one is
+//! explained.
 //!
 //! | module | holds |
 //! |---|---|
@@ -27,7 +28,7 @@
 //! | [`questions`], [`candidates`] | the questions that a file leaves open, and the loop through their answers |
 //! | [`resolution`] | one result of all candidates |
 //! | [`explain`], [`pages`], [`report`] | the diagnosis, the page and the report of that result |
-//! | [`joint`], [`show`] | the joint verdict, files that cannot be read, and the text for the terminal |
+//! | [`joint`], [`show`] | the overall verdict, files that cannot be read, and the text for the terminal |
 //! | [`initial_values`] | the initial values of the keys |
 //! | [`infer_spec`] | the specification of a file that does not name one |
 //! | [`jepsen_store`] | the runs in Jepsen's folder `store`, and the facts in their folders |
@@ -35,6 +36,9 @@
 //! | [`own`] | models and checkers of the user's own |
 //! | [`transactions`] | the parts that are specific to files of transactions |
 //! | [`registers`] | files of registers, as a stream |
+//! | `broken_keys` | a shortcut that checks only the invalid keys of a long log again |
+//! | `few_effects` | the warning about a valid history in which few operations took effect |
+//! | `understood` | examples that show the user how a log was interpreted |
 //! | [`notice`] | a violation that is known before its report |
 //! | [`recorded`] | the verdict of a run, from its folder |
 //! | [`trace`] | the actions of nodes, compared with their state machine |
@@ -127,21 +131,25 @@ fn verdict_and_reason(report: &FileReport) -> (Conclusion, &Option<String>) {
     (report.verdict, &report.reason)
 }
 
+/// The warning for files that had to be checked together as well, but could not be.
 const UNJOINED: &str = "it may be one history with other files, but these could not be read together; `--files together` says why";
 
 /// Checks every history, and returns the reports and the errors of the files that have none.
 /// `pages` has a target for each history, or is empty.
 ///
-/// A history is a list of files. A *group* is a list of histories that may really be one, so these
-/// are checked one by one, and then perhaps together. Only one history is in memory at a time,
-/// since a store can have hundreds.
+/// A history is a list of files. A *group* is a list of histories that may really be one, such as
+/// `app.log.1` and `app.log`. Its histories are checked one by one. If that leaves a doubt, they
+/// are also checked together, and `FileGroup::compare` reconciles the two results.
+///
+/// Only one history is in memory at a time, since a Jepsen store can have hundreds.
 fn judge_all(
     groups: &[FileGroup],
     reading: &Reading,
     pages: Vec<PageTarget>,
 ) -> (Vec<FileReport>, FileErrors) {
-    // Read the first history before catching Ctrl-C, because it may be a pipe that never ends.
     let mut begun = Instant::now();
+    // `for_each_file` below catches Ctrl-C. Read the first history before that, because it may be a
+    // pipe that never ends, and Ctrl-C must then still end the process.
     let mut preloaded = Some(FirstReading::of(&groups[0].histories[0], reading));
     let mut judge = |files: &[PathBuf], page: Option<PageTarget>| {
         // Only the first call finds its history already loaded.
@@ -152,9 +160,9 @@ fn judge_all(
             }
             None => FirstReading::of(files, reading).judge(reading, page.as_ref()),
         };
-        let seconds = std::mem::replace(&mut begun, Instant::now()).elapsed();
+        let elapsed = std::mem::replace(&mut begun, Instant::now()).elapsed();
         report.map(|report| FileReport {
-            seconds: seconds.as_secs_f64(),
+            seconds: elapsed.as_secs_f64(),
             ..report
         })
     };
@@ -169,11 +177,10 @@ fn judge_all(
         for files in &group.histories {
             reports.extend(group_errors.catch_panic(&files[0], || judge(files, pages.next())));
         }
-        // Files that may be one history are also checked together.
         if group.needs_joint_check(&reports) {
             match judge(&group.files(), None) {
-                // A part of a rotated log may end a call that another part began, and so be
-                // readable only with it.
+                // The files are readable only together. That happens if one part of a rotated log
+                // ends a call that another part began. They are one history then.
                 Ok(together) if group_errors.first_unreadable().is_some() => {
                     (reports, group_errors) = (vec![together], FileErrors::default());
                 }
@@ -190,7 +197,8 @@ fn judge_all(
         reports_by_group.push(reports);
     });
 
-    // An unreadable file may hold the writes that seem to be missing.
+    // An unreadable file may belong to a group of several files, and hold the writes that seem to
+    // be missing there. So the violations of such groups become unknown.
     if let Some(unreadable) = all_errors.first_unreadable() {
         for (group, reports) in groups.iter().zip(&mut reports_by_group) {
             group.doubt_violations(reports, unreadable);
@@ -203,8 +211,8 @@ fn judge_all(
 /// the format of every file already fixes those. Among other files, a file in such a format just
 /// ignores the flags.
 fn refuse_needless_meanings(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
-    // `--field '*=none'` only ignores unknown fields, and repeated lines are kept anyway. Both are
-    // harmless in any format.
+    // Two choices are harmless in any format. `--field '*=none'` only ignores unknown fields, and
+    // `DropsRepeats(false)` keeps repeated lines, as these formats do anyway.
     let changes_something = |choice: &&Choice| match choice {
         Choice::Field(name, _) => name != "*",
         other => *other != &Choice::DropsRepeats(false),

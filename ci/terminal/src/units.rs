@@ -1,4 +1,9 @@
-//! Durations, sizes and shares as users type them: `2s`, `500ms`, `5m`, `64MiB`, `50%`.
+//! Parses and prints the quantities in flags, files and reports.
+//!
+//! - `Time`, `Size` and `Share` are written as users type them: `500ms`, `64MiB`, `50%`. They print
+//!   exactly, so that a saved file can be read back.
+//! - `HumanTime` and the functions such as `with_commas` only format values for a reader, and may
+//!   round them: `2 m 05 s`, `1,204,113`.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -23,6 +28,9 @@ const SIZES: [(&str, u64); 9] = [
     ("GiB", 1 << 30),
     ("TiB", 1 << 40),
 ];
+
+/// The smallest size that may be written without a unit.
+const BARE_BYTES_MIN: u64 = 1_000_000;
 
 /// Parses the part of the work that one of several hosts does, such as `1/4`.
 pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
@@ -67,20 +75,35 @@ pub fn unix_ms() -> u64 {
     now.unwrap_or_default().as_millis() as u64
 }
 
-/// Formats a time in milliseconds since 1970 to the minute, as in `2026-11-02 07:05 UTC`. The days
-/// of a year are counted from March, so that a leap day comes last.
+/// Formats a time in milliseconds since 1970 to the minute, as in `2026-11-02 07:05 UTC`.
 pub fn format_utc(unix_ms: u64) -> String {
     let minutes = unix_ms / 60_000;
-    // Count days from 1 March of the year 0. An era is 400 years, or 146,097 days.
-    let days = minutes / 1440 + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let year = year + era * 400 + month / 10;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, hour, minute) = ((month + 2) % 12 + 1, minutes / 60 % 24, minutes % 60);
+    let (year, month, day) = civil_from_days(minutes / 1440);
+    let (hour, minute) = (minutes / 60 % 24, minutes % 60);
     format!("{year}-{month:02}-{day:02} {hour:02}:{minute:02} UTC")
+}
+
+/// Converts days since 1970 to a year, a month and a day, by Howard Hinnant's algorithm of this
+/// name. Its years begin in March, so that a leap day comes last.
+fn civil_from_days(unix_days: u64) -> (u64, u64, u64) {
+    // Count days from 1 March of the year 0. The calendar repeats after an *era* of 400 years.
+    const ERA_DAYS: u64 = 146_097;
+    let days = unix_days + 719_468;
+    let (era, day_of_era) = (days / ERA_DAYS, days % ERA_DAYS);
+
+    // Take out the leap days: one in 4 years, except one in 100, but one in 400.
+    let without_leap_days =
+        day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096;
+    let year_of_era = without_leap_days / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+
+    // From March on, each five months have 153 days.
+    let months_since_march = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * months_since_march + 2) / 5 + 1;
+    let month = (months_since_march + 2) % 12 + 1;
+    // January and February belong to the next year of the calendar.
+    let year = year_of_era + era * 400 + months_since_march / 10;
+    (year, month, day)
 }
 
 /// Groups the digits of a number, as in `1,204,113`.
@@ -137,7 +160,7 @@ impl FromStr for Size {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
         match text.trim().parse() {
-            Ok(bytes) if bytes >= 1_000_000 => return Ok(Size(bytes)),
+            Ok(bytes) if bytes >= BARE_BYTES_MIN => return Ok(Size(bytes)),
             Ok(bytes) => {
                 return Err(format!(
                     "`{bytes}` has no unit: expected a size such as {bytes}MiB or {bytes}GiB"

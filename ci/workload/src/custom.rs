@@ -1,8 +1,8 @@
 //! The workload for a protocol that a user has written in Rust.
 //!
-//! The protocol registers its calls in `ClientCalls`: `change(n)` returns the n-th call that
-//! changes its object, and `read()` the call that reads it, if there is one. This workload sends
-//! these calls, spread over several keys if the object has keys.
+//! The protocol registers its calls in `ClientCalls` (the field `asks`): `change(n)` returns the
+//! n-th call that changes its object, and `read()` the call that reads it, if there is one. This
+//! workload sends these calls, spread over several keys if the object has keys.
 //!
 //! Half of the workers (concurrent clients) only read. Writers may hang behind a fault, and must
 //! not starve the reads that would show a stale node.
@@ -41,7 +41,7 @@ pub fn entry(protocol: &Registration) -> Option<&'static WorkloadInfo> {
     static ENTRIES: Mutex<BTreeMap<&str, &WorkloadInfo>> = Mutex::new(BTreeMap::new());
     let mut entries = ENTRIES.lock();
     let entry = entries.entry(protocol.name);
-    Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*protocol)))))
+    Some(entry.or_insert_with(|| Box::leak(Box::new(build_info(*protocol)))))
 }
 
 /// Prints a note if all operations of a protocol are in one history, which may take too long to check.
@@ -74,7 +74,7 @@ fn workload_name(protocol: &'static str) -> &'static str {
     }
 }
 
-fn describe(protocol: Registration) -> WorkloadInfo {
+fn build_info(protocol: Registration) -> WorkloadInfo {
     let calls = protocol.asks;
     let changes = (0..SAMPLED_CALLS).map(|number| (calls.change)(number).f);
     let names: BTreeSet<String> = changes.chain((calls.read)().map(|read| read.f)).collect();
@@ -126,11 +126,15 @@ impl CustomWorkload {
             calls,
             params,
         };
-        let keys = object.params.keys.max(1) * usize::from(calls.has_keys);
+        let keys = match calls.has_keys {
+            true => object.params.keys.max(1),
+            false => 0,
+        };
         object.keys = (0..keys).map(|_| object.new_key()).collect();
         object
     }
 
+    /// Returns a new key, with the number of operations that it is to serve.
     fn new_key(&mut self) -> (i64, u64) {
         self.next_key += 1;
         // Every other key expires a fifth sooner, so that the keys are not all replaced at once.
@@ -139,8 +143,9 @@ impl CustomWorkload {
         (self.next_key - 1, most - sooner)
     }
 
-    /// The key of a worker's next operation, or null if the protocol has no keys.
-    fn key(&mut self, worker: usize) -> Value {
+    /// Chooses the key of a worker's next operation, and counts that use. A key that is used up is
+    /// replaced first. Returns null if the protocol has no keys.
+    fn draw_key(&mut self, worker: usize) -> Value {
         if self.keys.is_empty() {
             return Value::Null;
         }
@@ -161,7 +166,7 @@ fn op_on(call: EncodedCall, key: Value) -> Invocation {
 
 impl Workload for CustomWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        let key = self.key(worker);
+        let key = self.draw_key(worker);
         // Odd workers only read. Even workers mostly change the object.
         let reads_in_100 = if worker % 2 == 1 { 100 } else { 25 };
         let reads = self.streams[worker].random_range(0..100) < reads_in_100;
@@ -200,9 +205,9 @@ impl Workload for CustomWorkload {
     }
 
     /// Returns a change that only adds data, under a key that the workload never uses. A soak sends
-    /// such *ballast* to test a system with a large state or log. A text is a large value: it
-    /// replaces the strings in the protocol's first change, and [`LARGE_CALLS_PER_KEY`] such calls
-    /// share a key.
+    /// such *ballast* to test a system with a large state or log. If `value` is a text, the soak
+    /// wants a large call. The text then replaces the strings in the protocol's first change, and
+    /// [`LARGE_CALLS_PER_KEY`] such calls share a key.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let (call, key) = match value {
             _ if !self.calls.has_keys => return None,

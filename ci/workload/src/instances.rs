@@ -8,6 +8,13 @@
 //!
 //! Only the latest `LIVE_INSTANCES` instances are *live*, which means that the nodes run them. A
 //! new instance ends the oldest.
+//!
+//! Operations go in turn to the latest few instances, as many as `--keys` says. After every
+//! `--ops-per-key` successes, that range moves on by one. With two keys and four operations:
+//!
+//! ```text
+//! 2 1 2 1   3 2 3 2   4 3 4 3
+//! ```
 
 use std::collections::BTreeSet;
 
@@ -19,7 +26,8 @@ use super::{LoadParams, RunDefaults, Workload};
 
 pub(super) const DEFAULTS: RunDefaults = RunDefaults {
     keys: 1,
-    // Use at most a third of the live instances, so that the others have time to finish.
+    // Send operations to at most a third of the live instances. An instance then stays live for a
+    // while after its last invocation, so that its open operations can finish.
     keys_max: LIVE_INSTANCES as u16 / 3,
     ops_per_key: 100,
     ..RunDefaults::BASE
@@ -31,19 +39,19 @@ const FAILURES_PER_OPERATION: u64 = 10;
 
 pub(super) struct InstanceWorkload {
     /// The workload that generates the calls, without keys.
-    of_object: Box<dyn Workload>,
-    /// A call that starts the instance of its key, and does nothing else. Only the probe uses it,
-    /// since every other call starts its instance too.
+    calls: Box<dyn Workload>,
+    /// The protocol's call that does nothing but start the instance of its key. The workload has no
+    /// need for that, since every call starts its instance. But it makes a harmless probe.
     start_call: EncodedCall,
     /// The number of the latest instances that get operations.
-    in_use: u64,
+    instances_at_once: u64,
     operations_per_instance: u64,
     /// The highest instance that gets operations.
     highest: u64,
     /// The recent instances that have answered a read. Others may have nothing to read yet.
     readable: BTreeSet<u64>,
-    /// The number of operations so far.
-    drawn: u64,
+    /// The number of operations that were generated so far.
+    generated: u64,
     /// The progress towards the next instance, from the operations of all instances since `highest`
     /// last grew. A failure counts as 1, and a success as [`FAILURES_PER_OPERATION`].
     progress: u64,
@@ -51,19 +59,19 @@ pub(super) struct InstanceWorkload {
 
 impl InstanceWorkload {
     pub(super) fn new(
-        of_object: Box<dyn Workload>,
+        calls: Box<dyn Workload>,
         start_call: EncodedCall,
         params: &LoadParams,
     ) -> Self {
-        let in_use = params.keys.max(1) as u64;
+        let instances_at_once = params.keys.max(1) as u64;
         InstanceWorkload {
-            of_object,
+            calls,
             start_call,
-            in_use,
+            instances_at_once,
             operations_per_instance: params.operations_per_key.max(1),
-            highest: in_use,
+            highest: instances_at_once,
             readable: BTreeSet::new(),
-            drawn: 0,
+            generated: 0,
             progress: 0,
         }
     }
@@ -78,9 +86,9 @@ fn in_instance(invocation: Invocation, instance: u64) -> Invocation {
 
 impl Workload for InstanceWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        let instance = self.highest - self.drawn % self.in_use;
-        self.drawn += 1;
-        in_instance(self.of_object.next(worker), instance)
+        let instance = self.highest - self.generated % self.instances_at_once;
+        self.generated += 1;
+        in_instance(self.calls.next(worker), instance)
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
@@ -106,11 +114,11 @@ impl Workload for InstanceWorkload {
 
     /// Returns whether an operation is the read that the user's protocol defines.
     fn is_own_read(&self, invocation: &Invocation) -> bool {
-        self.of_object.is_own_read(invocation)
+        self.calls.is_own_read(invocation)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        let Some(read) = self.of_object.final_reads().pop() else {
+        let Some(read) = self.calls.final_reads().pop() else {
             return Vec::new();
         };
         Vec::from_iter(

@@ -1,6 +1,15 @@
 //! The workload `jobs`, which submits jobs at the pace of the system's workers. Clients ask whether
-//! the latest jobs have run, and submit another whenever few are waiting. A job is *overtaken* if a
-//! later job has been seen to run before it.
+//! the latest jobs have run, and submit another whenever few are waiting. Jobs are numbered in the
+//! order of their submission. Until a read shows that it has run, a job is in one of three states:
+//!
+//! | state | its submission | counts as waiting |
+//! |---|---|---|
+//! | `open` | has no outcome yet | fully |
+//! | `pending` | was accepted | fully, unless it is overtaken |
+//! | `uncertain` | has an unknown outcome | as a third of a job, unless it is overtaken |
+//!
+//! A job is *overtaken* if a later job has been seen to run before it. It may be lost, so it must
+//! not hold up new jobs.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +26,8 @@ use super::{LoadParams, Workload, op};
 const WINDOW: usize = 6;
 
 /// The number of reads after which a job is submitted although the window is full, because all
-/// waiting jobs may be lost. The number doubles for each further job.
+/// waiting jobs may be lost. The next such job takes 50 reads, then 100, and so on, so that slow
+/// workers are not flooded.
 const READS_UNTIL_EXTRA: u64 = 25;
 
 /// The number of uncertain jobs that count as one waiting job. Most of them never reached the
@@ -29,8 +39,8 @@ const OVERTAKEN_ONE_IN: u32 = 5;
 
 pub struct Jobs {
     stream: ChaCha8Rng,
-    /// The number just before the first job's. No job has it.
-    unused: i64,
+    /// The number just before the first job's. It is never submitted, and probes read it.
+    probe_job: i64,
     last_submitted: i64,
     /// The number of jobs whose submission has no outcome yet.
     open: usize,
@@ -50,7 +60,7 @@ impl Jobs {
     pub fn new(params: &LoadParams) -> Jobs {
         Jobs {
             stream: params.stream(0),
-            unused: params.keys_from,
+            probe_job: params.keys_from,
             last_submitted: params.keys_from,
             open: 0,
             pending: BTreeSet::new(),
@@ -90,17 +100,17 @@ impl Jobs {
     /// queue.
     pub fn pending_reads(&self) -> Vec<Invocation> {
         let jobs = self.uncertain.range(self.last_done..).chain(&self.pending);
-        jobs.copied().map(runs).collect()
+        jobs.copied().map(read_of).collect()
     }
 
-    /// Stops waiting for overtaken jobs. The queue may deliver them again later, so they are not
-    /// overdue.
+    /// Stops waiting for overtaken jobs. The queue may still deliver them again, so they must
+    /// not be reported as overdue.
     pub fn forget_overtaken(&mut self) {
         self.pending = self.pending.split_off(&self.last_done);
     }
 
     /// Returns whether another job should be submitted. Overtaken jobs do not count as waiting.
-    fn has_room(&self) -> bool {
+    fn is_submission_due(&self) -> bool {
         let uncertain = self.uncertain.range(self.last_done..).count() / UNCERTAIN_PER_JOB;
         let waiting = self.open + uncertain + self.pending.range(self.last_done..).count();
         match waiting.checked_sub(WINDOW) {
@@ -138,11 +148,11 @@ impl Jobs {
 
 impl Workload for Jobs {
     fn next(&mut self, _worker: usize) -> Invocation {
-        if self.has_room() {
+        if self.is_submission_due() {
             return self.submit();
         }
         self.reads_since_submit += 1;
-        runs(self.choose_job())
+        read_of(self.choose_job())
     }
 
     fn observe(&mut self, _worker: usize, invocation: &Invocation, completion: &Completion) {
@@ -172,15 +182,18 @@ impl Workload for Jobs {
 
     /// Reads every job, because a job that has run may have run again since.
     fn final_reads(&self) -> Vec<Invocation> {
-        (self.unused..=self.last_submitted).map(runs).collect()
+        (self.probe_job..=self.last_submitted)
+            .map(read_of)
+            .collect()
     }
 
     fn probe(&self) -> Invocation {
-        runs(self.unused)
+        read_of(self.probe_job)
     }
 }
 
-fn runs(job: i64) -> Invocation {
+/// Returns the operation that asks how often a job has run.
+fn read_of(job: i64) -> Invocation {
     op(RUNS, Value::Null, job.into())
 }
 
@@ -223,7 +236,7 @@ mod tests {
         }
         assert!((10..40).contains(&jobs.pending_reads().len()));
 
-        jobs.observe(0, &runs(1), &Completion::Ok(Value::Int(1)));
+        jobs.observe(0, &read_of(1), &Completion::Ok(Value::Int(1)));
         assert_eq!((jobs.count_done(), jobs.count_pending()), (1, 0));
     }
 }

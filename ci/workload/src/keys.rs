@@ -1,10 +1,15 @@
 //! The pool of keys that a workload uses. Each *slot* of the pool holds a key, which serves a
 //! number of operations and is then replaced by a new key.
 //!
-//! Every second slot replaces its key after a few operations, so there are always *idle* keys,
-//! which have left their slots. They show whether the system lost data: in a busy key, the next
-//! write would hide the loss. Half of the idle keys are read now and then, because a node may miss
-//! data only for a while. The others are not read before the end of the run.
+//! There are two kinds of slot:
+//!
+//! - A *busy* slot, with an even index, keeps its key for about `operations_per_key` operations.
+//! - An *early* slot, with an odd index, replaces its key after only a few.
+//!
+//! Thanks to the early slots, there are soon *idle* keys, which have left their slots. They show
+//! whether the system lost data: in a busy slot, the next write would hide the loss. Half of the
+//! idle keys are read now and then, because a node may miss data only for a while. The others are
+//! not read before the end of the run.
 //!
 //! A *sample* is a set of further keys, outside the slots. The harness writes to all keys of a
 //! sample in order to reach every shard of the system.
@@ -38,15 +43,20 @@ const SAMPLE_USES: u64 = 20;
 
 pub struct KeyPool {
     /// The key just before the first key. Only probes use it.
-    unused: i64,
+    probe_key: i64,
     operations_per_key: u64,
+    /// The slots.
     in_use: Vec<ActiveKey>,
+    /// The next new key.
     next: i64,
     /// The number of operations so far in the slots that replace their keys early.
     early_operations: u64,
+    /// The idle keys that are read now and then, the most recently replaced first.
     idle: VecDeque<i64>,
+    /// The sample that was returned last, and the one whose turn is next.
     sample: Vec<i64>,
     previous_sample: Vec<i64>,
+    /// The number of uses of both samples together.
     sample_uses: u64,
 }
 
@@ -60,14 +70,14 @@ impl KeyPool {
         KeyPool::after(params.keys_from, params)
     }
 
-    /// Creates a pool whose keys begin after `unused`.
-    pub fn after(unused: i64, params: &LoadParams) -> KeyPool {
-        let next = unused + 1 + params.keys.max(1) as i64;
+    /// Creates a pool whose keys begin after `probe_key`.
+    pub fn after(probe_key: i64, params: &LoadParams) -> KeyPool {
+        let next = probe_key + 1 + params.keys.max(1) as i64;
         let new = |key| ActiveKey { key, operations: 0 };
         KeyPool {
-            unused,
+            probe_key,
             operations_per_key: params.operations_per_key.max(1),
-            in_use: (unused + 1..next).map(new).collect(),
+            in_use: (probe_key + 1..next).map(new).collect(),
             next,
             early_operations: 0,
             idle: VecDeque::new(),
@@ -91,8 +101,8 @@ impl KeyPool {
     /// Returns an idle key to read, now and then, and otherwise `None`.
     pub fn draw_idle(&self, stream: &mut ChaCha8Rng) -> Option<i64> {
         // Most of the range lies beyond the idle keys, and gives `None`.
-        let slot = stream.random_range(0..IDLE_READ_PERIOD * IDLE_KEYS);
-        self.idle.get(slot).copied()
+        let index = stream.random_range(0..IDLE_READ_PERIOD * IDLE_KEYS);
+        self.idle.get(index).copied()
     }
 
     /// Returns the key in this slot for one more operation.
@@ -153,7 +163,7 @@ impl KeyPool {
         slot % 2 == 1
     }
 
-    /// Returns whether the key in a slot has had all its operations. The limits of the busy keys
+    /// Returns whether the key in a slot has had all its operations. The limits of the busy slots
     /// differ a little. Otherwise all would be replaced at once, and a fault would affect only new
     /// keys.
     fn is_used_up(&self, slot: usize) -> bool {
@@ -170,9 +180,9 @@ impl KeyPool {
 
     fn replace(&mut self, slot: usize) {
         let key = self.in_use[slot].key;
-        // Half of the replaced keys are read now and then. The rest wait for the final reads. The
-        // workload `register` chooses values differently for odd and even keys, so the keys
-        // alternate in pairs: each half has both kinds.
+        // Half of the replaced keys are read now and then: 0, 1, 4, 5 and so on. The rest wait for
+        // the final reads. Each half needs both odd and even keys, because the workload `register`
+        // chooses their values differently.
         if key / 2 % 2 == 0 {
             self.idle.push_front(key);
             self.idle.truncate(IDLE_KEYS);
@@ -192,12 +202,12 @@ impl KeyPool {
             let mut in_use = self.in_use.iter();
             in_use.any(|it| it.key == *key && it.operations == 0)
         };
-        (self.unused + 1..self.next).filter(move |key| !is_new(key))
+        (self.probe_key + 1..self.next).filter(move |key| !is_new(key))
     }
 
-    /// A key that no operation uses.
+    /// Returns a key for probes, which no operation of the workload uses.
     pub fn probe_key(&self) -> i64 {
-        self.unused
+        self.probe_key
     }
 }
 

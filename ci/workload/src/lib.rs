@@ -7,7 +7,13 @@
 //! no time, node or system, so its tests need none.
 //!
 //! The trait `Workload` is that generator. A `WorkloadInfo` describes a workload: its name, its
-//! operations, and its `Judge`, which says how the results are checked.
+//! operations, and its `Judge`, which says how the results are checked. This file has, in order:
+//!
+//! 1. `LoadParams`, the input of a generator, and the trait `Workload`.
+//! 2. `WorkloadInfo`, with the types of its fields.
+//! 3. `WORKLOADS`, the table of the built-in workloads. Their generators are in the modules.
+//! 4. The methods of `WorkloadInfo`. Most are questions, such as `can_have_many_clients`, through
+//!    which a run adapts to its workload.
 //!
 //! Besides the built-in workloads, users can bring two kinds. The code calls both *own*, so mind
 //! the difference:
@@ -432,9 +438,11 @@ pub enum Judge {
 }
 
 impl Judge {
-    /// Returns this judge at the requested isolation level. A bank has only two checks. The default
-    /// is strict serializability, and any requested level selects the other, which lets a read
-    /// return an old snapshot.
+    /// Returns this judge at the requested isolation level. The judge is unchanged if it has no
+    /// levels, or if `name` is no level.
+    ///
+    /// A bank has only two checks. The default is strict serializability. Any requested level
+    /// selects the other, which lets a read return an old snapshot.
     pub fn at_level(self, name: &str) -> Judge {
         match (self, name.parse().map(Checker::Level)) {
             (Judge::History(Checker::Level(_)), Ok(level)) => Judge::History(level),
@@ -486,7 +494,7 @@ const RELEASE: &str = "release";
 /// history records it as an ordinary transaction.
 pub const SCAN: &str = "scan";
 
-/// The key in a step of a transaction, such as `["append", 7, 1]`.
+/// The key in a *step* of a transaction, which is one micro-operation such as `["append", 7, 1]`.
 pub fn key_of_step(step: &Value) -> Option<&Value> {
     step.as_list()?.get(1)
 }
@@ -529,7 +537,7 @@ const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     ..BASE
 };
 
-/// All built-in workloads.
+/// All built-in workloads. `is_register` relies on `register` being the first.
 pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "register",
@@ -746,7 +754,8 @@ impl WorkloadInfo {
         })
     }
 
-    /// Returns whether a system with these operations supports the workload.
+    /// Returns whether a system whose manifest lists these operations supports the workload. Such a
+    /// list cannot show a further capability, so a workload that `needs` one is not supported.
     pub fn is_supported_by(&self, operations: &[String]) -> bool {
         let has = |f: &str| operations.iter().any(|own| own == f);
         self.needs.is_none() && self.required_ops().all(has)
@@ -781,15 +790,18 @@ impl WorkloadInfo {
     /// they use few keys, and begin at a varying point in the sequence of a protocol's own calls.
     pub fn for_simulator(&'static self) -> SimWorkload {
         // The number of operations that are generated for each simulation.
-        const DRAWN: usize = 128;
+        const OPERATIONS: usize = 128;
         let draw = move |seed: u64| {
-            let (keys, keys_from, skipped) = match self.object {
-                // A protocol gets 1 to 3 keys, and skips up to 39 calls. Its ordinary keys begin
-                // after `keys_from`, so -1 makes them begin at 0.
-                ObjectKind::Custom(_) => (1 + seed % 3, -1, seed / 3 % 40),
-                ObjectKind::Keys => (1, 0, 0),
-                _ => (4, 0, 0),
+            let keys = match self.object {
+                ObjectKind::Custom(_) => 1 + seed % 3,
+                ObjectKind::Keys => 1,
+                _ => 4,
             };
+            // Ordinary keys begin after `keys_from`, so -1 makes those of a protocol begin at 0.
+            let is_of_protocol = matches!(self.object, ObjectKind::Custom(_));
+            let keys_from = if is_of_protocol { -1 } else { 0 };
+            let skipped = if is_of_protocol { seed / 3 % 40 } else { 0 };
+
             let mut workload = (self.make)(LoadParams {
                 register_reads: None,
                 has_distinct_values: false,
@@ -821,7 +833,7 @@ impl WorkloadInfo {
             };
             std::iter::repeat_with(next)
                 .skip(skipped as usize)
-                .take(DRAWN)
+                .take(OPERATIONS)
                 .collect()
         };
         SimWorkload {
@@ -866,15 +878,16 @@ impl WorkloadInfo {
     /// Returns whether the system only stores the workload's values, so that they can be of any
     /// size.
     pub fn can_have_large_values(&self) -> bool {
-        matches!(
-            (self.object, self.judge),
-            (
-                ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Logs,
-                Judge::History(Checker::Order(_))
-            ) | (ObjectKind::Queues, Judge::History(Checker::Drained))
-                | (ObjectKind::Transactions, Judge::History(Checker::Level(_)))
-                | (ObjectKind::Watches, _)
-        ) && !self.is_own()
+        let only_stores_values = match self.object {
+            ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Logs => {
+                matches!(self.judge, Judge::History(Checker::Order(_)))
+            }
+            ObjectKind::Queues => matches!(self.judge, Judge::History(Checker::Drained)),
+            ObjectKind::Transactions => matches!(self.judge, Judge::History(Checker::Level(_))),
+            ObjectKind::Watches => true,
+            _ => false,
+        };
+        only_stores_values && !self.is_own()
     }
 
     /// Returns whether any number of clients can come and go. Among the exceptions:
@@ -903,8 +916,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// Returns whether a healthy node refuses the operation with this name if its condition does
-    /// not hold.
+    /// Returns whether a healthy node may refuse the operation with this name, because its
+    /// condition does not hold. These are the `refusable` operations, and a register's cas.
     pub fn is_conditional(&self, f: &str) -> bool {
         let is_cas = self.is_register() && f == "cas";
         is_cas || self.refusable.contains(&f)
@@ -950,24 +963,27 @@ impl WorkloadInfo {
         }
     }
 
-    /// Returns the value that the history records for a response. A nil response usually means the
-    /// argument.
+    /// Returns the value that the history records for a response. That is usually the response
+    /// itself. But a driver may answer a write of 3 with nil, and the history then repeats the 3.
     pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
         // For a user's own object, only its specification knows what nil means.
         let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
             // Whatever the driver returns, a compaction is recorded with the revision that it asked
-            // for.
+            // for, and a submission with its job.
             (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
+            (_, ObjectKind::Jobs) if request.f == SUBMIT => &request.value,
             (_, ObjectKind::Own | ObjectKind::Watches) => answer,
+
             // A counter that does not exist counts as 0. So does the number of runs of an unknown
             // job.
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
-            (_, ObjectKind::Jobs) if request.f == SUBMIT => &request.value,
             (Value::Null, ObjectKind::Jobs) => &Value::Int(0),
+
+            // For a lock, any response but `false` is a success. Some drivers return a token.
             (Value::Bool(false), ObjectKind::Locks) => answer,
-            // Some drivers return a token.
             (_, ObjectKind::Locks) => &Value::Bool(true),
+
             (Value::Null, _) if !keeps_nil => &request.value,
             _ => answer,
         }

@@ -3,8 +3,9 @@
 //! No key gets the same value twice, so a read identifies the write that it saw. The read of a list
 //! shows every version of the key, in order.
 //!
-//! A `KeyPool` has a few slots with the keys in use, and replaces each key after some operations. A
-//! replaced key is *idle*: nobody writes it any more.
+//! A transaction is a list of *micro-operations*, such as `["r", 7, null]` and `["append", 7, 1]`.
+//! Each takes its key from a `KeyPool`. That has a few slots with the keys in use, and replaces
+//! each key after some operations. A replaced key is *idle*: nobody writes it any more.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -28,10 +29,10 @@ const BULK_FACTOR: u64 = 4;
 /// The generator of the workloads `list-append` and `rw-register`.
 pub struct ListAppend {
     params: LoadParams,
-    /// The micro-operation that changes a key: `append` or `w`.
-    change: &'static str,
+    /// The name of the micro-operation that writes a key: `append` or `w`.
+    write_name: &'static str,
     /// Chooses a slot of `keys`, uniformly or with a preference for a few.
-    spread: Distribution,
+    slot_distribution: Distribution,
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
     next_value: i64,
@@ -42,11 +43,12 @@ pub struct ListAppend {
 }
 
 impl ListAppend {
-    pub fn new(change: &'static str, params: LoadParams) -> Self {
+    pub fn new(write_name: &'static str, params: LoadParams) -> Self {
         ListAppend {
-            change,
-            spread: Distribution::over(params.keys, params.txns.zipf),
+            write_name,
+            slot_distribution: Distribution::over(params.keys, params.txns.zipf),
             worker_streams: params.worker_streams(),
+            // The keys before `first_key` are reserved for the probe.
             keys: KeyPool::after(first_key(&params) - 1, &params),
             next_value: 0,
             drawn: 0,
@@ -57,15 +59,15 @@ impl ListAppend {
 
     fn draw_micro(&mut self, worker: usize) -> Value {
         let stream = &mut self.worker_streams[worker];
-        let reads = self.params.txns.reads.draw(stream);
+        let is_read = self.params.txns.reads.draw(stream);
         // Now and then, read an idle key. It shows a lost write, which the next write to a busy key
         // might hide.
-        if let Some(idle) = self.keys.draw_idle(stream).filter(|_| reads) {
+        if let Some(idle) = self.keys.draw_idle(stream).filter(|_| is_read) {
             return read(idle);
         }
-        let slot = self.spread.draw(stream);
+        let slot = self.slot_distribution.draw(stream);
         let key = self.keys.take(slot);
-        if reads {
+        if is_read {
             return read(key);
         }
         self.write(key)
@@ -78,7 +80,7 @@ impl ListAppend {
 
     fn write(&mut self, key: i64) -> Value {
         self.next_value += 1;
-        micro(self.change, key, Value::Int(self.next_value))
+        micro(self.write_name, key, Value::Int(self.next_value))
     }
 }
 
@@ -126,7 +128,7 @@ impl Workload for ListAppend {
 
     /// Returns a write that only adds data, under a key that the workload never uses.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
-        Some(txn(vec![micro(self.change, key, value)]))
+        Some(txn(vec![micro(self.write_name, key, value)]))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

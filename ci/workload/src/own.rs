@@ -1,6 +1,12 @@
-//! A user's own workloads. Each has up to three programs: a model, its clients and a checker. The
-//! program for the clients only generates operations, which the system's driver then performs. A
-//! *visit* is one short sequence of such operations on one key.
+//! A user's own workloads, each from a table `[workload.NAME]` of a manifest. The table names up to
+//! three of the user's programs:
+//!
+//! - `model` is a sequential specification, against which Tribunal checks the history.
+//! - `client` generates the operations, which the system's driver then performs. Without it, the
+//!   model's program generates them. A *visit* is one short sequence of operations on one key.
+//! - `check` is the user's own checker, which gets the history's file after the run.
+//!
+//! A table with only `check` adds that checker to the built-in workload of the same name.
 //!
 //! | module | holds |
 //! |---|---|
@@ -42,7 +48,9 @@ pub struct OwnPrograms {
     table: WorkloadTable,
     /// The folder in which the programs run.
     here: PathBuf,
+    /// The model's program, and the specification by which Tribunal's checker calls it.
     model: Option<(Arc<ModelProgram>, &'static ModelSpec)>,
+    /// The program that generates operations. `None` if the table has only a checker.
     clients: Option<Clients>,
 }
 
@@ -52,8 +60,10 @@ impl std::fmt::Debug for OwnPrograms {
     }
 }
 
-/// Returns the workloads for which a manifest has a table.
-pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static WorkloadInfo>> {
+/// Refuses a manifest whose limit `settle` has no effect. That limit is the time after the heal in
+/// which lagging reads must become right, or the nodes' `digest` commands must print the same
+/// state. Only a `model` or a list of `operations` can declare lagging reads.
+fn refuse_needless_settle(manifest: &Manifest) -> anyhow::Result<()> {
     let mut tables = manifest.says.workloads.values();
     let has_settle = manifest
         .says
@@ -61,13 +71,18 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         .any(|it| it.limits.settle.is_some());
     let has_digest = manifest.says.services().any(|it| it.digest.is_some());
     let has_operations = !manifest.says.operations.is_empty();
-    // `settle` is the time after the heal in which lagging reads must become right, or the nodes'
-    // `digest` commands must print the same state. Without anything of the kind, it has no effect.
     if has_settle && !has_digest && !has_operations && tables.all(|table| table.model.is_none()) {
         let what = "`settle` limits reads that lag, and the system has no `operations`, `model` or \
                     `digest`; leave it out";
         return Err(usage(manifest.mistake("settle", what)));
     }
+    Ok(())
+}
+
+/// Returns the workloads for which a manifest has a table. They are leaked, so that they have the
+/// same type as the built-in ones.
+pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static WorkloadInfo>> {
+    refuse_needless_settle(manifest)?;
 
     let mut all = Vec::new();
     for (name, table) in &manifest.says.workloads {
@@ -102,7 +117,8 @@ impl OwnPrograms {
     }
 
     fn new(name: &str, table: &WorkloadTable, here: &Path) -> OwnPrograms {
-        let program = |command| ModelProgram::new(command_line(command, here, Path::new("")), here);
+        let no_history = Path::new("");
+        let program = |command| ModelProgram::new(command_line(command, here, no_history), here);
         let model = table.model.as_ref().map(|command| {
             let program = Arc::new(program(command));
             let spec = ModelSpec::new(name, Box::new(SharedModel(Arc::clone(&program))));
@@ -144,7 +160,8 @@ impl OwnPrograms {
         })
     }
 
-    /// The judge of the workload's own operations.
+    /// Returns how the history is checked: for linearizability against the model, or else only by
+    /// the user's checker.
     pub fn judge(&self) -> Judge {
         match self.model() {
             Some(model) => Judge::History(Checker::Order(model.spec())),
@@ -197,9 +214,9 @@ impl OwnPrograms {
         let Some(command) = &self.table.check else {
             return Ok(());
         };
-        let line = command_line(command, &self.here, Path::new(""));
-        // The second argument is an installation command for the error. There is none here.
-        manifest.program(&line.program.to_string_lossy(), "")?;
+        let (no_history, no_install_command) = (Path::new(""), "");
+        let line = command_line(command, &self.here, no_history);
+        manifest.program(&line.program.to_string_lossy(), no_install_command)?;
 
         // An interpreter's first argument is its script.
         match line.arguments.first().map(Path::new) {
@@ -220,6 +237,7 @@ impl OwnPrograms {
         }
     }
 
+    /// Returns whether the operation with the name `f` is a read, and of which kind, or a change.
     pub fn access(&self, f: &str) -> Access {
         let operation = match self.model() {
             Some(model) => model.operation(f),
@@ -256,8 +274,8 @@ impl OwnPrograms {
     }
 }
 
-/// Fills in a command. A program with a slash in its name is relative to `here`, as elsewhere in a
-/// manifest.
+/// Fills in a command's placeholders for the manifest's folder and the history's file. A program
+/// with a slash in its name is relative to `here`, as elsewhere in a manifest.
 fn command_line(command: &Command<WorkloadWord>, here: &Path, history: &Path) -> CommandLine {
     let mut words = command.0.iter().map(|word| word.fill(here, history));
     let name = words.next().unwrap_or_default();

@@ -1,9 +1,11 @@
 //! Reads, writes and compare-and-sets of many keys, each a register of its own.
 //!
-//! Keys alternate between two kinds of values, which expose different bugs. If every value is
-//! distinct, a read identifies the write that it saw, and a lost or repeated write shows at once.
-//! With few values, a cas often finds the value that it expects, so a cas that takes effect twice
-//! shows.
+//! Keys alternate between two kinds of values, which expose different bugs:
+//!
+//! - On odd keys, every value is distinct. A read then identifies the write that it saw, and a lost
+//!   or repeated write shows at once.
+//! - Even keys take only a few small values. The value that a cas expects then often comes back, so
+//!   a cas that the system wrongly executes twice can also succeed twice.
 //!
 //! Half of the workers only read: writers that wait behind a fault must not starve the reads that
 //! would show a stale node.
@@ -32,17 +34,22 @@ const WRITE_CONTEST_PERIOD: u64 = 4;
 pub struct RegisterWorkload {
     nodes: usize,
     has_cas: bool,
+    /// True if even keys get distinct values too.
     has_distinct_values: bool,
-    reads: Option<Share>,
+    /// The user's share of reads for every worker, in place of the split into readers and writers.
+    read_share: Option<Share>,
     /// The value that a cas expects of a key that seems to be empty: nil, or 0 if the system has no
     /// cas from nil.
     empty: Value,
     keys: KeyPool,
+    /// For each key, the values that it was last seen to have, the newest first.
     recent: BTreeMap<i64, VecDeque<Value>>,
     /// The keys that no client has read since a crash. A write would hide what the crash has lost.
     unread: BTreeSet<i64>,
+    /// A random stream for each worker, so that its draws do not depend on the pace of the others.
     worker_streams: Vec<ChaCha8Rng>,
-    next_value: i64,
+    last_distinct_value: i64,
+    /// The number of contests so far.
     contests: u64,
 }
 
@@ -52,33 +59,36 @@ impl RegisterWorkload {
             nodes: params.nodes.max(1).into(),
             has_cas: !params.unsupported.contains(&"cas"),
             has_distinct_values: params.has_distinct_values,
-            reads: params.register_reads,
+            read_share: params.register_reads,
             empty: Value::from(params.unsupported.contains(&CAS_FROM_NIL).then_some(0)),
             keys: KeyPool::new(&params),
             recent: BTreeMap::new(),
             unread: BTreeSet::new(),
             worker_streams: params.worker_streams(),
             // Distinct values lie above the small domain, so the two kinds never coincide.
-            next_value: DOMAIN,
+            last_distinct_value: DOMAIN,
             contests: 0,
         }
     }
 
     /// Returns whether a worker only reads. Workers are assigned to the nodes in turn. The workers
     /// of one node alternate, so that each node has a writer if it becomes the only node that
-    /// serves.
+    /// serves. The first workers of successive nodes alternate too.
     fn is_reader(&self, worker: usize) -> bool {
-        (worker % self.nodes + worker / self.nodes) % 2 == 1
+        let (node, index_at_node) = (worker % self.nodes, worker / self.nodes);
+        (node + index_at_node) % 2 == 1
     }
 
+    /// Chooses the value that a write or a cas stores.
     fn new_value(&mut self, worker: usize, key: i64) -> Value {
         if self.has_distinct_values || key % 2 == 1 {
-            self.next_value += 1;
-            return Value::Int(self.next_value);
+            self.last_distinct_value += 1;
+            return Value::Int(self.last_distinct_value);
         }
         Value::Int(self.worker_streams[worker].random_range(0..DOMAIN))
     }
 
+    /// Chooses the value that a cas expects: a recent one of the key, or nil if none was seen.
     fn old_value(&mut self, worker: usize, key: i64) -> Value {
         let Some(seen) = self.recent.get(&key) else {
             return Value::Null;
@@ -96,9 +106,11 @@ impl RegisterWorkload {
 
 impl Workload for RegisterWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        let usual = if self.is_reader(worker) { 100 } else { 25 };
+        let usual_reads = if self.is_reader(worker) { 100 } else { 25 };
         let stream = &mut self.worker_streams[worker];
-        let reads_in_100 = self.reads.map_or(usual, |share| i32::from(share.0));
+        let reads_in_100 = self
+            .read_share
+            .map_or(usual_reads, |share| i32::from(share.0));
         let draw = stream.random_range(0..100);
         if draw < reads_in_100 {
             return read(self.keys.draw_to_read(stream));
@@ -107,6 +119,8 @@ impl Workload for RegisterWorkload {
         if self.unread.contains(&key) {
             return read(key);
         }
+
+        // Half of the changes are writes, and half are cas.
         let (f, value) = if draw % 2 == 0 || !self.has_cas {
             ("write", self.new_value(worker, key))
         } else {
@@ -143,19 +157,20 @@ impl Workload for RegisterWorkload {
         Some([self.write_to(key), read(key)])
     }
 
-    /// Prefers a cas from nil for each change, because two that both succeed are a violation by
-    /// themselves.
+    /// Returns this number of racing changes to a new key. Prefers a cas from nil for each, because
+    /// two that both succeed are a violation by themselves.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
         self.contests += 1;
-        let is_duel = self.has_cas
-            && self.empty == Value::Null
-            && !self.contests.is_multiple_of(WRITE_CONTEST_PERIOD);
+        let has_cas_from_nil = self.has_cas && self.empty == Value::Null;
+        let uses_cas = has_cas_from_nil && !self.contests.is_multiple_of(WRITE_CONTEST_PERIOD);
 
         let mut changes = Vec::from_iter((0..changes).map(|_| self.write_to(key)));
-        for change in changes.iter_mut().filter(|_| is_duel) {
-            let values = vec![Value::Null, change.value.clone()];
-            *change = op("cas", key, Value::List(values));
+        if uses_cas {
+            for change in &mut changes {
+                let values = vec![Value::Null, change.value.clone()];
+                *change = op("cas", key, Value::List(values));
+            }
         }
         Some(Contest {
             changes,
@@ -168,8 +183,8 @@ impl Workload for RegisterWorkload {
     }
 
     fn write_to(&mut self, key: i64) -> Invocation {
-        self.next_value += 1;
-        op("write", key, Value::Int(self.next_value))
+        self.last_distinct_value += 1;
+        op("write", key, Value::Int(self.last_distinct_value))
     }
 
     /// Returns a write that only adds data, under a key that the workload never uses.

@@ -1,9 +1,12 @@
-//! Large values that stay small in the history.
+//! Implements `--sizes`: lets clients write large values, which stay small in the history.
 //!
 //! Workloads write numbers. On its way to the system, a number may become a long text, `"17:kT3…"`,
 //! which depends only on the seed, the key and the number. A text that comes back becomes the number
 //! again if every byte is right. Otherwise it becomes a short description of the damage, which no
 //! client wrote, so that the checker of the workload refutes it.
+//!
+//! `Padding::enlarge` translates a request, and `Padding::reduce` a response. The functions `in_…`
+//! find the stored values in each kind of operation, and leave keys and offsets alone.
 
 use std::fmt;
 use std::ops::Range;
@@ -16,8 +19,8 @@ use tribunal_checker::watches::{STORE, WATCH};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::Invocation;
 
-/// The limit on the length of a text, as a power of two. etcd, ZooKeeper and NATS refuse about four
-/// times as much as 2^18 bytes.
+/// The limit on the length of a text, as a power of two: 256 KiB. That is well below the size of
+/// about 1 MiB from which etcd, ZooKeeper and NATS refuse a value.
 const EXPONENT_MAX: u64 = 18;
 
 /// The number of times that an element's length is halved. Elements are shorter, because every read
@@ -57,16 +60,24 @@ impl fmt::Display for Sizes {
 pub struct Padding {
     sizes: Sizes,
     seed: u64,
-    /// Random letters. Each text is a slice of them.
+    /// Random letters, twice as many as the longest text has. Each text is a slice of them, and
+    /// starts in the first half.
     letters: String,
 }
 
 /// A value in an operation that the system stores.
 struct Stored<'a> {
     key: i64,
-    /// True if the value is an element of a list or a set.
-    is_element: bool,
+    kind: ValueKind,
     value: &'a mut Value,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ValueKind {
+    /// A value that is read by itself, such as that of a register, or a message.
+    Whole,
+    /// An element of a list or a set, which gets a shorter text.
+    Element,
 }
 
 impl Padding {
@@ -123,8 +134,8 @@ impl Padding {
 
     /// The value that the system stores for a number. It depends only on the seed, the key and the
     /// number.
-    fn stored_form(&self, place: &Stored<'_>, number: i64) -> Value {
-        let drawn = mix(mix(mix(self.seed) ^ place.key as u64) ^ number as u64);
+    fn stored_form(&self, stored: &Stored<'_>, number: i64) -> Value {
+        let drawn = mix(mix(mix(self.seed) ^ stored.key as u64) ^ number as u64);
         // The shortest text has 2^4 bytes with mixed sizes, and 2^10 bytes with large sizes.
         let least_exponent = match self.sizes {
             Sizes::Mixed if drawn.is_multiple_of(MIXED_PERIOD) => 4,
@@ -132,10 +143,14 @@ impl Padding {
             Sizes::Small | Sizes::Mixed => return Value::Int(number),
         };
 
-        // Each power of two is as likely as any other.
+        // Derive three more random numbers from `drawn`. Choose the exponent first, so that each
+        // order of magnitude is as likely as any other.
         let exponent = within(mix(drawn ^ 1), least_exponent..EXPONENT_MAX);
         let length = within(mix(drawn ^ 2), 1 << exponent..2 << exponent);
-        let length = length >> if place.is_element { ELEMENT_SHIFT } else { 0 };
+        let length = match stored.kind {
+            ValueKind::Whole => length,
+            ValueKind::Element => length >> ELEMENT_SHIFT,
+        };
         let start = within(mix(drawn ^ 3), 0..1 << EXPONENT_MAX);
 
         let letters = &self.letters[start as usize..(start + length) as usize];
@@ -172,6 +187,7 @@ fn letter_at(place: u64) -> char {
     LETTERS[(mix(place) % LETTERS.len() as u64) as usize].into()
 }
 
+/// Says at which byte a text first differs from the one written, as in `5 cut at 512`.
 fn describe_damage(number: i64, written: &str, found: &str) -> Value {
     let pairs = written.bytes().zip(found.bytes());
     let right = pairs
@@ -182,18 +198,18 @@ fn describe_damage(number: i64, written: &str, found: &str) -> Value {
     Value::Text(format!("{number} {how} at {right}"))
 }
 
-/// The values that an operation writes or compares. The second argument of `of_key` is true for the
-/// elements of a list or a set, which get shorter texts.
+/// Returns the values that an operation writes or compares.
 fn in_request<'a>(f: &str, key: &Value, value: &'a mut Value) -> Vec<Stored<'a>> {
     match (f, value) {
         (TXN, value) => in_transaction(value),
-        ("cas", Value::List(pair)) => of_key(key, false, pair),
-        ("add", element) => of_key(key, true, [element]),
-        ("write" | ENQUEUE | SEND | STORE, value) => of_key(key, false, [value]),
+        ("cas", Value::List(pair)) => of_key(key, ValueKind::Whole, pair),
+        ("add", element) => of_key(key, ValueKind::Element, [element]),
+        ("write" | ENQUEUE | SEND | STORE, value) => of_key(key, ValueKind::Whole, [value]),
         _ => Vec::new(),
     }
 }
 
+/// Returns the stored values in a response.
 fn in_answer<'a>(f: &str, key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>> {
     match (f, answer) {
         (TXN, answer) => in_transaction(answer),
@@ -203,7 +219,7 @@ fn in_answer<'a>(f: &str, key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>>
                 Value::List(offset_and_message) => offset_and_message.get_mut(1),
                 _ => None,
             });
-            of_key(key, false, messages)
+            of_key(key, ValueKind::Whole, messages)
         }
         _ => Vec::new(),
     }
@@ -211,11 +227,12 @@ fn in_answer<'a>(f: &str, key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>>
 
 fn in_read<'a>(key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>> {
     match answer {
-        Value::List(elements) => of_key(key, true, elements),
-        value => of_key(key, false, [value]),
+        Value::List(elements) => of_key(key, ValueKind::Element, elements),
+        value => of_key(key, ValueKind::Whole, [value]),
     }
 }
 
+/// Returns the values in a list of micro-operations, such as `[["append", 1, 5], ["r", 1, [5]]]`.
 fn in_transaction(steps: &mut Value) -> Vec<Stored<'_>> {
     let Value::List(steps) = steps else {
         return Vec::new();
@@ -227,7 +244,8 @@ fn in_transaction(steps: &mut Value) -> Vec<Stored<'_>> {
         {
             all.extend(match f.as_str() {
                 "r" => in_read(key, value),
-                f => of_key(key, f == "append", [value]),
+                "append" => of_key(key, ValueKind::Element, [value]),
+                _ => of_key(key, ValueKind::Whole, [value]),
             });
         }
     }
@@ -236,25 +254,23 @@ fn in_transaction(steps: &mut Value) -> Vec<Stored<'_>> {
 
 fn of_key<'a>(
     key: &Value,
-    is_element: bool,
+    kind: ValueKind,
     values: impl IntoIterator<Item = &'a mut Value>,
 ) -> Vec<Stored<'a>> {
     // A key that is not a number can only come from a driver's mistake, which the checker reports.
     let key = if let Value::Int(key) = key { *key } else { 0 };
-    let stored = |value| Stored {
-        key,
-        is_element,
-        value,
-    };
+    let stored = |value| Stored { key, kind, value };
     values.into_iter().map(stored).collect()
 }
 
+/// Maps a random number into a range.
 fn within(drawn: u64, range: Range<u64>) -> u64 {
     range.start + drawn % (range.end - range.start)
 }
 
-/// SplitMix64 (Steele, Lea and Flood, 2014). This function must never change, because the disks
-/// that `crashes` has kept hold texts that it generated.
+/// SplitMix64 (Steele, Lea and Flood, 2014). This function must never change. `tribunal crashes`
+/// saves the data files on which it found a violation, and a later replay must recognise the texts
+/// in them.
 fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

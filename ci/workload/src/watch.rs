@@ -1,11 +1,17 @@
 //! The workload `watch`: keys that are written, erased and compacted, and watchers that follow
 //! their changes.
 //!
-//! Each worker is also a watcher. It continues after its last event, so its driver can keep one
-//! stream open. Half of the workers watch through a separate client, whose stream stays open while
-//! its node is cut off and catches up. The others resume on a new stream after a fault. They also
-//! *jump* back to a recent change now and then, where the system must tell old events from
-//! compacted events.
+//! As in etcd, each `store` or `erase` returns the next *revision* of the whole store. A `watch`
+//! names a key and a revision, and returns the key's events from there on, such as
+//! `[[5, 1], [8, null]]`. A `compact` discards the events before a revision.
+//!
+//! Each worker is also a watcher. It continues after its last event, here at 9, so its driver can
+//! keep one stream open. There are two kinds of worker:
+//!
+//! - Half have a *lasting* stream. They watch through a separate client, whose stream stays open
+//!   while its node is cut off and catches up.
+//! - The others resume on a new stream after a fault. They also *jump* back to a recent change now
+//!   and then, where the system must tell old events from compacted events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -36,8 +42,8 @@ const FIRST_REVISION: i64 = 1;
 type Position = (i64, i64);
 
 pub struct WatchWorkload {
-    /// The random number generator of each worker. These are unrelated to the streams of watches.
-    worker_streams: Vec<ChaCha8Rng>,
+    /// The random number generator of each worker.
+    rngs: Vec<ChaCha8Rng>,
     /// The keys in use. They are never replaced, because a long history of one key does not slow
     /// this checker down.
     keys: Range<i64>,
@@ -46,12 +52,13 @@ pub struct WatchWorkload {
     next_value: i64,
     /// The position at which each worker's next watch starts.
     watchers: Vec<Position>,
+    /// The latest acknowledged changes, newest first.
     recent: VecDeque<Position>,
     /// The change at which the latest compaction has stopped, which is the oldest change that is
     /// left.
     boundary: Option<Position>,
     /// The revision of the last acknowledged change of each key.
-    last: BTreeMap<i64, i64>,
+    last_revisions: BTreeMap<i64, i64>,
 }
 
 impl WatchWorkload {
@@ -59,7 +66,7 @@ impl WatchWorkload {
         let keys = params.keys_from + 1..params.keys_from + 1 + params.keys.max(1) as i64;
         let watchers = keys.clone().cycle().map(|key| (key, FIRST_REVISION));
         WatchWorkload {
-            worker_streams: params.worker_streams(),
+            rngs: params.worker_streams(),
             watchers: watchers.take(params.workers).collect(),
             keys,
             nodes: params.nodes.max(1).into(),
@@ -67,21 +74,22 @@ impl WatchWorkload {
             next_value: 0,
             recent: VecDeque::new(),
             boundary: None,
-            last: BTreeMap::new(),
+            last_revisions: BTreeMap::new(),
         }
     }
 
     /// Returns whether a worker's watches may jump back. Workers are assigned to the nodes in turn.
-    /// Each node gets both kinds of worker, even if the number of nodes is even.
+    /// The two kinds alternate like the squares of a chessboard, so that each node gets both. With
+    /// `worker % 2` and an even number of nodes, each node would get only one kind.
     fn can_jump(&self, worker: usize) -> bool {
-        (worker % self.nodes + worker / self.nodes) % 2 == 1
+        let (node, rank_at_node) = (worker % self.nodes, worker / self.nodes);
+        (node + rank_at_node) % 2 == 1
     }
 
     fn draw_watch(&mut self, worker: usize) -> Invocation {
-        let jumps =
-            self.can_jump(worker) && self.worker_streams[worker].random_ratio(1, JUMP_PERIOD);
+        let jumps = self.can_jump(worker) && self.rngs[worker].random_ratio(1, JUMP_PERIOD);
         if jumps {
-            let to_boundary = self.worker_streams[worker].random_bool(0.5);
+            let to_boundary = self.rngs[worker].random_bool(0.5);
             let recent = self.draw_recent(worker);
             let target = self.boundary.filter(|_| to_boundary).or(recent);
             self.watchers[worker] = target.unwrap_or(self.watchers[worker]);
@@ -90,12 +98,12 @@ impl WatchWorkload {
     }
 
     fn draw_recent(&mut self, worker: usize) -> Option<Position> {
-        let place = self.worker_streams[worker].random_range(0..RECENT_CHANGES);
+        let place = self.rngs[worker].random_range(0..RECENT_CHANGES);
         self.recent.get(place % self.recent.len().max(1)).copied()
     }
 
     fn note_change(&mut self, (key, revision): Position) {
-        let last = self.last.entry(key).or_insert(revision);
+        let last = self.last_revisions.entry(key).or_insert(revision);
         *last = (*last).max(revision);
         self.recent.push_front((key, revision));
         self.recent.truncate(RECENT_CHANGES);
@@ -120,18 +128,18 @@ fn next_revision(answer: &Value) -> Option<i64> {
 
 impl Workload for WatchWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
-        let stream = &mut self.worker_streams[worker];
-        let key = stream.random_range(self.keys.clone());
-        let kind = stream.random_range(0..100);
+        let rng = &mut self.rngs[worker];
+        let key = rng.random_range(self.keys.clone());
+        let percentile = rng.random_range(0..100);
 
-        if stream.random_ratio(1, COMPACTION_PERIOD) && self.can_compact {
+        if rng.random_ratio(1, COMPACTION_PERIOD) && self.can_compact {
             let (key, revision) = self.draw_recent(worker).unwrap_or((key, FIRST_REVISION));
             return op(COMPACT, key, Value::Int(revision));
         }
-        if kind < WATCHES_IN_100 {
+        if percentile < WATCHES_IN_100 {
             return self.draw_watch(worker);
         }
-        if kind < WATCHES_IN_100 + ERASURES_IN_100 {
+        if percentile < WATCHES_IN_100 + ERASURES_IN_100 {
             return op(ERASE, key, Value::Null);
         }
         self.next_value += 1;
@@ -160,11 +168,16 @@ impl Workload for WatchWorkload {
         }
     }
 
+    /// Watches each key from its last acknowledged change, which every node must have.
     fn final_reads(&self) -> Vec<Invocation> {
-        let last = self.last.iter().map(|(key, revision)| (*key, *revision));
+        let last = self
+            .last_revisions
+            .iter()
+            .map(|(key, revision)| (*key, *revision));
         last.map(watch).collect()
     }
 
+    /// A final watch without any event has missed that change, so its node is still behind.
     fn read_progress(&self, _: &Invocation, answer: &Value) -> ReadProgress {
         match next_revision(answer) {
             Some(_) => ReadProgress::Complete,

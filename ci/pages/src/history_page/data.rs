@@ -1,6 +1,13 @@
 //! The data for the page of a refuted history. It comes from the history and from the checker's
-//! *witness*, which is its counterexample. The *prefix* is the history up to the event at which the
-//! violation is complete.
+//! *witness*, which is its counterexample. The page's scripts get it as JSON.
+//!
+//! There are two kinds of witness:
+//!
+//! - `Proof::Order` says that one object is not linearizable. Its *prefix* is the history up to the
+//!   event at which the violation is complete. The page shows the last operations of that prefix on
+//!   the object's key.
+//! - `Proof::Operations` comes from any other checker, and lists some operations. The page shows
+//!   exactly those.
 
 use std::collections::BTreeSet;
 
@@ -143,7 +150,6 @@ impl HistoryPage {
         };
         let witness = match proof {
             Proof::Order(witness) => witness,
-            // This kind of witness lists its operations, so the page shows exactly those.
             Proof::Operations(witness) => {
                 let fields = WitnessFields::of(witness);
                 let operations = fields.invocations().filter_map(|invoked| {
@@ -160,13 +166,13 @@ impl HistoryPage {
         if let Some(key) = &witness.key {
             page.facts.push(PageFact::new("key", full_text(key)));
         }
-        let last = witness.prefix.last;
+        let prefix_end = witness.prefix.last;
         let on_key: Vec<&Operation> = all.iter().filter(|it| it.key == witness.key).collect();
-        let begun = on_key.partition_point(|operation| operation.invoked <= last);
-        let kept = select_operations(&on_key[..begun], last, &named_by(witness));
+        let begun = on_key.partition_point(|operation| operation.invoked <= prefix_end);
+        let kept = select_operations(&on_key[..begun], prefix_end, &named_by(witness));
         let model = witness.spec.model();
         for operation in &kept {
-            let bar = OperationBar::new(operation, history, last);
+            let bar = OperationBar::new(operation, history, prefix_end);
             page.operations.push(bar.in_words_of(model, operation));
         }
         page.has_model = model.is_some();
@@ -179,7 +185,7 @@ impl HistoryPage {
             page.left_out.before += scope.missing_before;
             page.left_out.after += scope.missing_after;
         }
-        page.faults = faults(history, last);
+        page.faults = faults(history, prefix_end);
         page.text = Some(
             witness
                 .drawn_with_names(ClientNames::of(history))
@@ -205,21 +211,21 @@ fn faults_among(operations: &[OperationBar], history: &History) -> Vec<FaultBar>
 /// Selects the operations of the prefix that ended last, and those that the witness mentions.
 fn select_operations<'a>(
     begun: &[&'a Operation],
-    last: u64,
+    prefix_end: u64,
     mentioned: &BTreeSet<u64>,
 ) -> Vec<&'a Operation> {
     // An operation with an unknown outcome probably took effect soon or never, so it counts as over
     // at its invocation.
-    let over = |operation: &Operation| match operation.completed {
+    let end_of = |operation: &Operation| match operation.completed {
         Some(_) if operation.outcome == Outcome::Info => operation.invoked,
-        Some(completed) => completed.min(last),
+        Some(completed) => completed.min(prefix_end),
         None => operation.invoked,
     };
-    let mut ends: Vec<u64> = begun.iter().map(|operation| over(operation)).collect();
+    let mut ends: Vec<u64> = begun.iter().map(|operation| end_of(operation)).collect();
     ends.sort_unstable_by(|one, other| other.cmp(one));
     let oldest = ends.get(OPERATIONS_MAX - 1).copied().unwrap_or(0);
     let is_kept = |operation: &&&Operation| {
-        over(operation) >= oldest || mentioned.contains(&operation.invoked)
+        end_of(operation) >= oldest || mentioned.contains(&operation.invoked)
     };
     begun.iter().filter(is_kept).copied().collect()
 }
@@ -242,7 +248,8 @@ impl OperationBar {
         self
     }
 
-    fn new(operation: &Operation, history: &History, last: u64) -> OperationBar {
+    /// Describes an operation as it stands at the event with the index `prefix_end`.
+    fn new(operation: &Operation, history: &History, prefix_end: u64) -> OperationBar {
         let event = |index: u64| {
             let place = history.events.partition_point(|event| event.index < index);
             history
@@ -251,8 +258,8 @@ impl OperationBar {
                 .filter(|event| event.index == index)
         };
         let completion = operation.completed.and_then(event);
-        let in_prefix = operation.completed.is_some_and(|at| at <= last);
-        let became = match (&operation.outcome, completion) {
+        let in_prefix = operation.completed.is_some_and(|at| at <= prefix_end);
+        let outcome_word = match (&operation.outcome, completion) {
             (_, None) => None,
             (Outcome::Ok(_), _) => Some("ok"),
             (Outcome::Fail, _) => Some("fail"),
@@ -261,7 +268,8 @@ impl OperationBar {
         let answered_by = completion.and_then(|event| event.node.as_ref());
         let answered_by = answered_by.filter(|node| operation.node.as_ref() != Some(node));
         let failed_cas = history.header.failed_cas;
-        let observes = operation.f == "cas" && failed_cas == FailedCas::Observed;
+        // In some histories, a failed cas proves that the key had another value.
+        let is_failure_informative = operation.f == "cas" && failed_cas == FailedCas::Observed;
         // The label shows only what is known within the prefix, so hide a later completion.
         let mut known = operation.clone();
         if !in_prefix {
@@ -283,13 +291,13 @@ impl OperationBar {
             seen: returned(operation).map(full_text),
             node: operation.node.clone(),
             answered_by: answered_by.cloned(),
-            ending: became.filter(|_| in_prefix).unwrap_or("open"),
-            silent: in_prefix && operation.outcome == Outcome::Fail && !observes,
+            ending: outcome_word.filter(|_| in_prefix).unwrap_or("open"),
+            silent: in_prefix && operation.outcome == Outcome::Fail && !is_failure_informative,
             invoked: operation.invoked,
             invoked_ns: event(operation.invoked).map_or(0, |event| event.time),
             completed: operation.completed,
             completed_ns: completion.map(|event| event.time),
-            later: became.filter(|_| !in_prefix),
+            later: outcome_word.filter(|_| !in_prefix),
             error: completion.and_then(|it| it.error.as_deref()).map(truncate),
         }
     }

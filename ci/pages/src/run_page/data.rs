@@ -1,7 +1,17 @@
-//! The data for the plots of a run.
+//! Computes the data for the plots in a run's HTML report, from its history and its saved report.
+//! The page's scripts get the result, `PlotData`, as JSON.
 //!
-//! A page shows a limited number of operations. It keeps the slowest operations, those around
-//! faults and violations, and a sample of the others. Totals always include all operations.
+//! `from_events` takes these steps:
+//!
+//! 1. It pairs the events of the history into operations.
+//! 2. It finds the outages, by two rules. Each fault gets the longest outage that overlaps it, by
+//!    the run's own rule (`outage_of`). Outages that begin while no fault is active are listed
+//!    separately, if they exceed a second (`outages_without_fault`).
+//! 3. It counts all operations in intervals of time, for the plots of rate and latency.
+//! 4. It selects the operations that are drawn one by one. A page has room for only so many. It
+//!    keeps the slowest, those around faults and violations, and a sample of the others.
+//!
+//! Times count from the beginning of the history, in nanoseconds unless another unit is named.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -31,6 +41,11 @@ const BUCKETS: usize = 240;
 /// The distance from the beginning or end of a fault within which operations are kept.
 const AROUND_NS: u64 = 200_000_000;
 
+// The outcomes of operations, as the page's scripts number them.
+const OK: u8 = 0;
+const FAIL: u8 = 1;
+const INFO: u8 = 2;
+
 /// The data of all plots. Operations are stored in columns, which take a tenth of the space of one
 /// JSON object for each.
 #[derive(Debug, Default, Serialize)]
@@ -52,6 +67,7 @@ pub struct PlotData {
     pub process_of: Vec<u64>,
     /// The number of operations that are not on the page.
     pub left_out: usize,
+    /// The `BUCKETS` intervals of the run. They count all operations, also those that are left out.
     pub parts: Vec<TimeBucket>,
     pub faults: Vec<PlotFault>,
     pub leaders: Vec<Leadership>,
@@ -114,6 +130,7 @@ pub struct PlotOutage {
     pub until_ms: f64,
 }
 
+/// A completed operation. `function`, `node` and `key` are numbers from a `NameTable` each.
 struct PlotOp {
     begin: u64,
     end: u64,
@@ -161,16 +178,21 @@ pub fn from_events(
     let [mut functions, mut nodes, mut keys] = <[NameTable; 3]>::default();
     let mut open: HashMap<u64, Event> = HashMap::new();
     let mut operations = Vec::new();
+    let mut last_ns = 0;
+
+    // A wrong response is located by its event in the history. Other violations, such as a node's
+    // crash, have only a time. If the report has both kinds, the event takes precedence.
     let mut checks = report.checks.iter();
-    let refuted_at = checks.find_map(|check| check.witness.last_event());
-    let at_ms = report.checks.iter().find_map(|check| check.witness.at_ms);
-    let (mut last, mut refuted_ns) = (0, at_ms.map(|ms| ms.saturating_mul(1_000_000)));
+    let violation_event = checks.find_map(|check| check.witness.last_event());
+    let violation_ms = report.checks.iter().find_map(|check| check.witness.at_ms);
+    let mut violation_ns = violation_ms.map(|ms| ms.saturating_mul(1_000_000));
+
     // Pair each completion with its client's open invocation.
     for event in events {
         let event = event?;
-        last = last.max(event.time);
-        if Some(event.index) == refuted_at {
-            refuted_ns = Some(event.time);
+        last_ns = last_ns.max(event.time);
+        if Some(event.index) == violation_event {
+            violation_ns = Some(event.time);
         }
         let Process::Client(process) = event.process else {
             continue;
@@ -179,44 +201,51 @@ pub fn from_events(
             open.insert(process, event);
             continue;
         }
-        let Some(begun) = open.remove(&process) else {
+        let Some(invocation) = open.remove(&process) else {
             continue;
         };
         operations.push(PlotOp {
-            begin: begun.time,
-            end: event.time.max(begun.time),
+            begin: invocation.time,
+            end: event.time.max(invocation.time),
             outcome: match event.kind {
-                Kind::Ok => 0,
-                Kind::Fail => 1,
-                Kind::Info | Kind::Invoke => 2,
+                Kind::Ok => OK,
+                Kind::Fail => FAIL,
+                Kind::Info | Kind::Invoke => INFO,
             },
-            function: functions.intern(begun.f) as u16,
-            node: nodes.intern(event.node.or(begun.node).unwrap_or_default()) as u16,
-            key: keys.intern(begun.key.map_or_else(String::new, |key| key.to_string())),
+            function: functions.intern(invocation.f) as u16,
+            node: nodes.intern(event.node.or(invocation.node).unwrap_or_default()) as u16,
+            key: keys.intern(
+                invocation
+                    .key
+                    .map_or_else(String::new, |key| key.to_string()),
+            ),
             process,
         });
     }
-    let served = ok_times(&operations);
+
+    // The operations are still in the order of their completion, as `outage_log` requires.
     let faults = faults(report, &outage_log(&operations));
-    let outages = outages(&operations, served, &faults);
+    let outages = outages_without_fault(&operations, ok_times(&operations), &faults);
+
     // Extend the plot to the last command. While the load is off, a command leaves no event in the
     // history.
     for command in report.rounds.iter().flat_map(|it| &it.commands) {
-        last = last.max(command.span.until_ms.saturating_mul(1_000_000));
+        last_ns = last_ns.max(command.span.until_ms.saturating_mul(1_000_000));
     }
+    let buckets = time_buckets(&operations, last_ns);
 
-    let parts = time_buckets(&operations, last);
+    // The remaining steps need the order of invocation.
     operations.sort_by_key(|operation| operation.begin);
     let final_reads = final_reads_begin(&operations, report);
     let pressure_end = pressure_end(&operations, report);
-    let (kept, left_out) = sample_operations(operations, &faults, refuted_ns);
+    let (kept, left_out) = sample_operations(operations, &faults, violation_ns);
     let mut data = PlotData {
-        length_ms: ms(last),
+        length_ms: ms(last_ns),
         functions: functions.into_names(),
         nodes: nodes.into_names(),
         keys: keys.into_names(),
         left_out,
-        parts,
+        parts: buckets,
         faults,
         outages,
         leaders: report.leaders.clone(),
@@ -225,14 +254,20 @@ pub fn from_events(
         services: Vec::from_iter(report.services.iter().filter(|it| !it.once).cloned()),
         pressure_end_ms: pressure_end.map(ms),
         final_reads_ms: final_reads.map(ms),
-        refuted: refuted_ns.map(ms),
+        refuted: violation_ns.map(ms),
         ..PlotData::default()
     };
-    let mut before = 0;
-    for operation in kept {
-        let begin = operation.begin / 1_000;
-        data.begins.push(begin - before);
-        before = begin;
+    add_columns(&mut data, kept);
+    Ok(data)
+}
+
+/// Stores operations in the columns of `data`. They must be sorted by their invocation.
+fn add_columns(data: &mut PlotData, operations: Vec<PlotOp>) {
+    let mut previous_begin_us = 0;
+    for operation in operations {
+        let begin_us = operation.begin / 1_000;
+        data.begins.push(begin_us - previous_begin_us);
+        previous_begin_us = begin_us;
         let took = operation.end - operation.begin;
         data.took.push(took / 1_000);
         data.outcomes.push(operation.outcome);
@@ -241,45 +276,47 @@ pub fn from_events(
         data.key_of.push(operation.key);
         data.process_of.push(operation.process);
     }
-    Ok(data)
 }
 
 fn ms(ns: u64) -> f64 {
     (ns / 1_000) as f64 / 1_000.0
 }
 
-fn time_buckets(operations: &[PlotOp], last: u64) -> Vec<TimeBucket> {
-    let length = last / BUCKETS as u64 + 1;
-    let mut parts = vec![TimeBucket::default(); BUCKETS];
+/// Divides the time up to `last_ns` into equal intervals, and summarises the operations that ended
+/// in each.
+fn time_buckets(operations: &[PlotOp], last_ns: u64) -> Vec<TimeBucket> {
+    let length = last_ns / BUCKETS as u64 + 1;
+    let mut buckets = vec![TimeBucket::default(); BUCKETS];
     let mut latencies: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
     for operation in operations {
         let index = (operation.end / length) as usize;
-        let part = &mut parts[index.min(BUCKETS - 1)];
+        let bucket = &mut buckets[index.min(BUCKETS - 1)];
         match operation.outcome {
-            0 => {
-                part.ok += 1;
+            OK => {
+                bucket.ok += 1;
                 let took = (operation.end - operation.begin) / 1_000;
                 latencies.entry(index).or_default().push(took);
             }
-            1 => part.fail += 1,
-            _ => part.info += 1,
+            FAIL => bucket.fail += 1,
+            _ => bucket.info += 1,
         }
     }
+
     for (index, mut took) in latencies {
         took.sort_unstable();
-        let at = |percent: usize| took[(took.len() * percent).div_ceil(100).max(1) - 1];
-        let part = &mut parts[index];
-        (part.p50, part.p95, part.p99) = (at(50), at(95), at(99));
+        let percentile = |percent: usize| took[(took.len() * percent).div_ceil(100).max(1) - 1];
+        let bucket = &mut buckets[index];
+        (bucket.p50, bucket.p95, bucket.p99) = (percentile(50), percentile(95), percentile(99));
     }
-    parts
+    buckets
 }
 
 /// The completion times of successful operations, sorted.
 fn ok_times(operations: &[PlotOp]) -> Vec<u64> {
-    let served = operations.iter().filter(|it| it.outcome == 0);
-    let mut served: Vec<u64> = served.map(|it| it.end).collect();
-    served.sort_unstable();
-    served
+    let successes = operations.iter().filter(|it| it.outcome == OK);
+    let mut times: Vec<u64> = successes.map(|it| it.end).collect();
+    times.sort_unstable();
+    times
 }
 
 /// The invocation time of the first final read. The phases of a report use another clock than its
@@ -290,8 +327,8 @@ fn final_reads_begin(operations: &[PlotOp], report: &SavedReport) -> Option<u64>
     operations.get(first).map(|operation| operation.begin)
 }
 
-/// The time of the first invocation after the phase `pressure`. It is found by counting operations
-/// too.
+/// The time of the first invocation after the burst of contention that begins a run, the phase
+/// `pressure`. Like `final_reads_begin`, this counts operations.
 fn pressure_end(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
     if report.operations_in(Phase::Pressure..=Phase::Pressure) == 0 {
         return None;
@@ -306,7 +343,7 @@ fn outage_log(operations: &[PlotOp]) -> OutageLog {
     for operation in operations {
         let [invoked, completed] = [operation.begin, operation.end].map(Duration::from_nanos);
         match operation.outcome {
-            0 => log.record_ok(invoked, completed),
+            OK => log.record_ok(invoked, completed),
             _ => log.record_failure(invoked, completed),
         }
     }
@@ -341,8 +378,8 @@ fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {
         let how = [&fault.fault, &fault.shape, &fault.clock, &fault.error];
         let words = how.into_iter().chain(&fault.targets);
         let label = joined(words.filter(|word| !word.is_empty()), " ");
-        let moment = fault.evidence.moment().unwrap_or_default();
-        let evidence = [moment, &fault.evidence.says, &fault.reason].into_iter();
+        let trigger_point = fault.evidence.moment().unwrap_or_default();
+        let evidence = [trigger_point, &fault.evidence.says, &fault.reason].into_iter();
         PlotFault {
             kind: fault.fault.clone(),
             label: report.hosts.label_in(&label),
@@ -371,62 +408,76 @@ fn outage_of(fault: &SavedFault, outages: &OutageLog) -> Duration {
     outages.longest_during(Duration::from_nanos(fault.began_ns), until)
 }
 
-/// Outages that began while no fault was active.
-fn outages(operations: &[PlotOp], mut served: Vec<u64>, faults: &[PlotFault]) -> Vec<PlotOutage> {
+/// Returns the outages that began while no fault was active. `success_times` is the result of
+/// `ok_times`.
+fn outages_without_fault(
+    operations: &[PlotOp],
+    mut success_times: Vec<u64>,
+    faults: &[PlotFault],
+) -> Vec<PlotOutage> {
     // The last outage may not have ended, so let the last completion close it.
-    served.extend(operations.iter().map(|it| it.end).max());
-    let gaps = served.windows(2).filter(|gap| gap[1] - gap[0] > OUTAGE_NS);
-    let mut asked: Vec<u64> = operations.iter().map(|it| it.begin).collect();
-    asked.sort_unstable();
+    success_times.extend(operations.iter().map(|it| it.end).max());
+    let gaps = success_times
+        .windows(2)
+        .filter(|gap| gap[1] - gap[0] > OUTAGE_NS);
+
+    let mut invocation_times: Vec<u64> = operations.iter().map(|it| it.begin).collect();
+    invocation_times.sort_unstable();
     // A gap is an outage only if a client sent a request in its first half. Otherwise the clients
     // were idle for most of it.
-    let is_asked = |from: u64, until: u64| {
-        let before = |at: u64| asked.partition_point(|begin| *begin < at);
-        before(from) < before(from + (until - from) / 2)
+    let has_early_request = |from: u64, until: u64| {
+        let requests_before = |at: u64| invocation_times.partition_point(|begin| *begin < at);
+        requests_before(from) < requests_before(from + (until - from) / 2)
     };
-    let is_open = |at: f64| {
+    let is_fault_active = |at: f64| {
         let mut faults = faults.iter();
         faults.any(|fault| fault.from_ms <= at && fault.until_ms.is_none_or(|until| at <= until))
     };
-    let gaps = gaps.filter(|gap| !is_open(ms(gap[0])) && is_asked(gap[0], gap[1]));
-    let gap = |gap: &[u64]| PlotOutage {
+    let gaps = gaps.filter(|gap| !is_fault_active(ms(gap[0])) && has_early_request(gap[0], gap[1]));
+    let to_outage = |gap: &[u64]| PlotOutage {
         from_ms: ms(gap[0]),
         until_ms: ms(gap[1]),
     };
-    gaps.map(gap).collect()
+    gaps.map(to_outage).collect()
 }
 
 /// Selects the operations to draw, and counts the others.
 fn sample_operations(
     operations: Vec<PlotOp>,
     faults: &[PlotFault],
-    refuted: Option<u64>,
+    violation_ns: Option<u64>,
 ) -> (Vec<PlotOp>, usize) {
     let count = operations.len();
     if count <= OPERATIONS_MAX {
         return (operations, 0);
     }
-    // An operation counts as slow if it is among the longest that fill a tenth of the page.
-    let mut longest: Vec<u64> = operations.iter().map(|it| it.end - it.begin).collect();
+
+    // An operation is slow if it is among the longest that fill a tenth of the page.
+    let mut latencies: Vec<u64> = operations.iter().map(|it| it.end - it.begin).collect();
     let tenth = OPERATIONS_MAX / 10;
-    let (_, slow, _) = longest.select_nth_unstable_by(tenth, |one, other| other.cmp(one));
-    let slow = *slow;
-    let edges = faults.iter();
-    let edges = edges.flat_map(|fault| [Some(fault.from_ms), fault.until_ms]);
-    let edges = edges.flatten().map(|ms| (ms * 1e6) as u64).chain(refuted);
-    let mut edges: Vec<u64> = edges.collect();
-    edges.sort_unstable();
-    let near = |at: u64| {
-        let next = edges.partition_point(|edge| *edge + AROUND_NS < at);
-        let next = edges.get(next);
-        next.is_some_and(|edge| edge.saturating_sub(AROUND_NS) <= at)
+    let (_, &mut slow_above, _) =
+        latencies.select_nth_unstable_by(tenth, |one, other| other.cmp(one));
+
+    // The *landmarks* are the times of the violation, and of each fault's beginning and end.
+    let fault_times_ms = faults
+        .iter()
+        .flat_map(|fault| [Some(fault.from_ms), fault.until_ms]);
+    let fault_times = fault_times_ms.flatten().map(|ms| (ms * 1e6) as u64);
+    let mut landmarks: Vec<u64> = fault_times.chain(violation_ns).collect();
+    landmarks.sort_unstable();
+    let is_near_landmark = |at: u64| {
+        let too_early = landmarks.partition_point(|landmark| *landmark + AROUND_NS < at);
+        let next = landmarks.get(too_early);
+        next.is_some_and(|landmark| landmark.saturating_sub(AROUND_NS) <= at)
     };
+
     // Half of the room goes to an even sample, and the other half to notable operations.
     let step = count.div_ceil(OPERATIONS_MAX / 2);
     let mut room = OPERATIONS_MAX / 2;
     let mut kept = Vec::with_capacity(OPERATIONS_MAX);
     for (index, operation) in operations.into_iter().enumerate() {
-        let is_notable = operation.end - operation.begin > slow || near(operation.begin);
+        let is_slow = operation.end - operation.begin > slow_above;
+        let is_notable = is_slow || is_near_landmark(operation.begin);
         if index % step == 0 {
             kept.push(operation);
         } else if is_notable && room > 0 {
@@ -448,7 +499,7 @@ mod tests {
         PlotOp {
             begin,
             end: begin + took,
-            outcome: 0,
+            outcome: OK,
             function: 0,
             node: 0,
             key: 0,
@@ -532,7 +583,7 @@ mod tests {
             .map(|end| operation(end * second - 1_000, 1_000))
             .into();
         all.push(PlotOp {
-            outcome: 2,
+            outcome: INFO,
             ..operation(4 * second, second)
         });
         let fault = |from_ms: f64, until_ms: f64| PlotFault {
@@ -545,14 +596,14 @@ mod tests {
             evidence: String::new(),
             silence_ms: 0.0,
         };
-        let found = outages(&all, ok_times(&all), &[fault(5_000.0, 6_000.0)]);
+        let found = outages_without_fault(&all, ok_times(&all), &[fault(5_000.0, 6_000.0)]);
         let expected = PlotOutage {
             from_ms: 3_000.0,
             until_ms: 9_000.0,
         };
         assert_eq!(found, [expected]);
         assert_eq!(
-            outages(&all, ok_times(&all), &[fault(2_500.0, 3_500.0)]),
+            outages_without_fault(&all, ok_times(&all), &[fault(2_500.0, 3_500.0)]),
             []
         );
     }

@@ -12,8 +12,9 @@
 //! | `plots.js`, `tables.js` | the synchronised plots, and the tables |
 //! | `map.js`, `leads.js` | the services with their edges; the faults and log lines around a violation |
 //!
-//! Like [the page of a refuted history](super::history_page), which becomes a part of it, the report is a
-//! single file that loads nothing, and data from a run is never markup.
+//! The report is a single file that loads nothing. It embeds [the page of a refuted
+//! history](super::history_page), if the run has one. Text from a run, such as a log line, is
+//! always escaped, so that it cannot become HTML.
 
 mod data;
 mod logs;
@@ -56,12 +57,14 @@ const SENTENCES: [&str; 4] = ["says", "about", "reason", "notes"];
 /// The data for the page's scripts.
 #[derive(Serialize)]
 struct PageData<'a> {
+    /// The whole saved report, not just its verdict.
     verdict: &'a Json,
     gathered: &'a PlotData,
     #[serde(flatten)]
     logs: RunLogs,
     /// The sentence above the faults around the violation.
     fault_heading: Option<String>,
+    /// The sentence above the log lines around the violation.
     line_heading: Option<&'static str>,
 }
 
@@ -86,6 +89,7 @@ impl RunPage {
 
         let report = SavedReport::deserialize(&report_json).map_err(unreadable)?;
         let mut plots = data::read(&folder.join(HISTORY), &report)?;
+        // A run without a verdict has not listed its services, so derive them from its folders.
         if report.services.is_empty() {
             plots.services = partial::services(folder);
         }
@@ -108,20 +112,23 @@ impl RunPage {
         })
     }
 
+    /// Draws the rate, the latency and the faults for the terminal.
     pub fn chart(&self) -> String {
         terminal::chart(&self.plots, output::width())
     }
 
+    /// Like `chart`, with fewer rows, for the summary of a run.
     pub fn short_chart(&self) -> String {
         terminal::short_chart(&self.plots, output::summary_width())
     }
 
+    /// Writes the report of the run in the folder `run` to the file `page`.
     pub fn write(&self, run: &Path, page: &Path) -> anyhow::Result<()> {
         let text = self.render(run);
         output::write_atomic(page, &text).with_context(|| format!("write {}", page.display()))
     }
 
-    /// The report with the host of each node in its sentences.
+    /// Returns the report, with each node's host next to its name in Tribunal's own sentences.
     fn report_with_hosts(&self) -> Json {
         let mut report = self.report_json.clone();
         if !self.report.hosts.is_empty() {
@@ -143,12 +150,15 @@ impl RunPage {
             Some((seed, verdict)) => format!("{} with seed {seed}: {verdict}", report.system),
             None => folder.display().to_string(),
         };
-        let drawn = fs::read_to_string(folder.join(PAGE)).unwrap_or_default();
-        let drawing = match drawn.is_empty() {
+
+        // Two other pages become frames of this one: the drawing of a refuted history, which the
+        // run has saved as `PAGE`, and the diagram of the messages between nodes.
+        let history_page = fs::read_to_string(folder.join(PAGE)).unwrap_or_default();
+        let drawing = match history_page.is_empty() {
             true => String::new(),
             false => format!(
                 "<iframe id=\"drawing\" class=\"drawing\" title=\"Why these operations have no order\" srcdoc=\"{}\"></iframe>",
-                escape(&drawn)
+                escape(&history_page)
             ),
         };
         let began = report.began_unix_ms.unwrap_or(0) as f64;
@@ -161,6 +171,7 @@ impl RunPage {
             )
         });
         let messages = messages.unwrap_or_default();
+
         let parts = [
             ("drawing", &*drawing),
             ("messages", &messages),
@@ -172,6 +183,7 @@ impl RunPage {
 }
 
 /// Adds the host of each node to the strings in all fields that are among `SENTENCES`.
+/// `is_sentence` is true if `value` itself is in such a field.
 fn label_sentences(value: &mut Json, hosts: &Hosts, is_sentence: bool) {
     match value {
         Json::String(text) if is_sentence => *text = hosts.label_in(text),

@@ -1,4 +1,12 @@
-//! Lists the runs in a folder, with a row for each, for the site of `serve`.
+//! Builds the table of runs that `tribunal serve` shows in the browser. Each run is a folder, and
+//! its files decide how its row is made:
+//!
+//! | the folder has | the run | function |
+//! |---|---|---|
+//! | a verdict | has finished | `finished_row` |
+//! | a campaign file, but no verdict | is still going, or was killed | `unfinished_row` |
+//! | the report of `tribunal crashes` | is a finished one of that command | `crashes_row` |
+//! | none of these | may be a `tribunal crashes` that is still going | `running_crashes_row` |
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -15,11 +23,14 @@ use tribunal_terminal::units::plural;
 
 use super::live::LiveProgress;
 
+/// A cache by the name of the run, so that each listing reads only what has changed.
 #[derive(Default)]
 pub struct RunIndex {
-    /// The row of each run with a verdict, cached until the verdict's file changes.
-    judged: BTreeMap<String, (Option<SystemTime>, RunRow)>,
-    running: BTreeMap<String, LiveProgress>,
+    /// The row of each run with a verdict, and the modification time of the verdict's file. The row
+    /// is used until that time changes.
+    finished: BTreeMap<String, (Option<SystemTime>, RunRow)>,
+    /// For each run without a verdict, a summary of the part of its history that has been read.
+    unfinished: BTreeMap<String, LiveProgress>,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -40,9 +51,12 @@ pub struct RunRow {
     began_unix_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seconds: Option<f64>,
+    /// The number of operations that succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     ok: Option<u64>,
+    /// The violations, the reason for an unknown verdict, or the progress of an unfinished run.
     why: String,
+    /// The names of the run's HTML files.
     pages: Vec<&'static str>,
     /// The file with the run's verdict, once there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,36 +90,39 @@ impl RunIndex {
         rows
     }
 
+    /// Returns the row of a run that has a campaign file or a verdict.
     fn row(&mut self, path: &Path, name: String) -> RunRow {
-        let written = |file| fs::metadata(path.join(file)).and_then(|about| about.modified());
-        let is_judged = written(VERDICT).ok();
-        if let Some((when, run)) = self.judged.get(&name)
-            && *when == is_judged
-            && is_judged.is_some()
+        let modified = |file| fs::metadata(path.join(file)).and_then(|about| about.modified());
+        let verdict_time = modified(VERDICT).ok();
+        if let Some((cached_time, row)) = self.finished.get(&name)
+            && *cached_time == verdict_time
+            && verdict_time.is_some()
         {
-            return run.clone();
+            return row.clone();
         }
         if let Some(report) = SavedReport::of_run(path) {
-            let run = finished_row(path, &name, &report);
-            self.running.remove(&name);
-            self.judged.insert(name, (is_judged, run.clone()));
-            return run;
+            let row = finished_row(path, &name, &report);
+            self.unfinished.remove(&name);
+            self.finished.insert(name, (verdict_time, row.clone()));
+            return row;
         }
+
         // There is no verdict, so the run is still going or was killed.
-        let mut run = unfinished_row(path, &name);
-        run.began_unix_ms = modified_unix_ms(&path.join(CAMPAIGN));
+        let mut row = unfinished_row(path, &name);
+        row.began_unix_ms = modified_unix_ms(&path.join(CAMPAIGN));
         let is_running = is_locked(path);
         let state = if is_running { "running" } else { "no verdict" };
-        run.state = state.to_owned();
-        let live = self.running.entry(name).or_default();
+        row.state = state.to_owned();
+
+        let live = self.unfinished.entry(name).or_default();
         live.read_more(&path.join(HISTORY));
-        run.ok = Some(live.ok);
-        run.seconds = Some(live.seconds);
-        run.why = live.summary(is_running);
-        run.drawing = is_running.then(|| live.chart());
+        row.ok = Some(live.ok);
+        row.seconds = Some(live.seconds);
+        row.why = live.summary(is_running);
+        row.drawing = is_running.then(|| live.chart());
         // A run that was killed also shows how far it got.
-        run.live = Some(live.clone());
-        run
+        row.live = Some(live.clone());
+        row
     }
 }
 
@@ -176,12 +193,15 @@ fn crashes_row(path: &Path, name: &str) -> Option<RunRow> {
         row.why = format!("restarted on {}", plural(report.disks, "different disk"));
     }
 
+    // The report was written at the end of the run, so count back from there to its beginning.
     let lasted_ms = (report.seconds.unwrap_or(0.0) * 1e3) as u64;
     let ended = modified_unix_ms(&path.join(CRASHES));
     row.began_unix_ms = ended.map(|ended| ended.saturating_sub(lasted_ms));
     Some(row)
 }
 
+/// The row of a `tribunal crashes` that is still going. There is no report to read yet, so such a
+/// run is recognised by the name of its folder, and by its lock.
 fn running_crashes_row(path: &Path, name: &str) -> Option<RunRow> {
     // The name consists of the system, a number and `BY_CRASHES`, joined by hyphens.
     let numbered = name.strip_suffix(BY_CRASHES)?.strip_suffix('-')?;
@@ -200,6 +220,7 @@ fn running_crashes_row(path: &Path, name: &str) -> Option<RunRow> {
     })
 }
 
+/// Returns the check's own sentence, or else its checker with the gist of its counterexample.
 fn describe_violation(check: &SavedCheck) -> String {
     if let Some(sentence) = &check.says {
         return sentence.clone();

@@ -1,12 +1,22 @@
 //! The entry points of `tribunal run`, `tribunal soak` and `tribunal replay`.
 //!
 //! Each command gets a `Plan`, which holds all options and scenarios of a run, from the flags or
-//! from an earlier run's folder. Then `single` executes one run, or `series` executes many.
+//! from an earlier run's folder. Then the module `single` executes one run, or `series` executes
+//! many.
+//!
+//! `replay` does different things, depending on the path that it gets:
+//!
+//! | the path is | `replay` |
+//! |---|---|
+//! | a counterexample of a check or a simulation | follows its steps with real processes |
+//! | a crashed disk that `tribunal crashes` has saved | leaves it to the module `crashes` |
+//! | a run that failed | tries to reproduce the failure |
+//! | any other run | repeats the run |
 
 use std::path::Path;
 use std::time::Instant;
 
-use tribunal_campaign::crashes::KEPT as KEPT_DISK_FILE;
+use tribunal_campaign::crashes::KEPT as SAVED_CRASH_FILE;
 use tribunal_campaign::replay::{join_runs, plan_runs};
 use tribunal_campaign::run::FaultSource;
 use tribunal_campaign::{block_on, read_plan};
@@ -26,7 +36,7 @@ use super::replay::{ReplayReport, run_until_failure};
 use super::series::{self, RunSeries};
 use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 
-/// The steps from the seed of one run to that of the next, for `run_series`.
+// The values for `seed_step` in `run_series`.
 const NEXT_SEED: u32 = 1;
 const SAME_SEED: u32 = 0;
 
@@ -36,10 +46,10 @@ pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
     if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
+        // The *playlist* has the scenarios that the run will play. If the file has scenarios and
+        // there is no playlist, then a flag such as `--faults` has replaced them.
         let file_has_scenarios = plan.faults.scenario_file.is_some();
-        let plan_has_scenarios = plan.faults.playlist.is_some();
-        // Only a flag that chooses faults keeps the file's scenarios out of the plan.
-        if file_has_scenarios && !plan_has_scenarios {
+        if file_has_scenarios && plan.faults.playlist.is_none() {
             eprintln!(
                 "note: your flags for faults replace the scenarios of {}",
                 file.display()
@@ -96,12 +106,20 @@ pub fn replay(
         };
         return path_replay::run(&args.run, &out, format);
     }
-    // A disk that `crashes` kept.
-    if args.run.join(KEPT_DISK_FILE).is_file() {
+    if args.run.join(SAVED_CRASH_FILE).is_file() {
         return crashes::replay(&args, format);
     }
 
-    // Any other folder is a run with faults.
+    replay_run(&args, format, detail, began)
+}
+
+/// Replays a run with faults, from its folder.
+fn replay_run(
+    args: &ReplayArgs,
+    format: OutputFormat,
+    detail: Detail,
+    began: Instant,
+) -> anyhow::Result<Conclusion> {
     let leave_running = false;
     let plan = prepare_machine(read_plan(&args.run, "replay")?, leave_running)?;
     single::print_system_folder(&plan);
@@ -162,6 +180,8 @@ fn note_changed_images(plan: &Plan, run: &Path) {
     }
 }
 
+/// Executes one run, and prints its report. With `leave_running`, the cluster then stays up until
+/// the user presses Ctrl-C.
 fn run_and_show(
     plan: &Plan,
     out: &Path,
@@ -187,6 +207,7 @@ fn run_and_show(
     })?
 }
 
+/// Formats a report. After a failure, suggests the command that shrinks it.
 fn show(report: &RunReport, detail: Detail) -> String {
     let mut text = single::show(report, detail);
     if report.verdict == Conclusion::Invalid {
@@ -196,7 +217,8 @@ fn show(report: &RunReport, detail: Detail) -> String {
     text
 }
 
-/// Runs the plan `count` times, and prints the summary of all runs.
+/// Runs the plan `count` times, and prints the summary of all runs. The seed grows by `seed_step`
+/// from one run to the next.
 fn run_series(
     plan: &Plan,
     out: &Path,
@@ -210,9 +232,10 @@ fn run_series(
     series.print(format, RunSeries::show)
 }
 
+/// Listens for Ctrl-C, with the texts to print. The first Ctrl-C ends the run in an orderly way.
+/// The second ends the program at once, so its text says how to check the history afterwards.
 fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
     let on_first_ctrl_c = "healing, stopping and checking what was recorded";
-    // The second Ctrl-C ends the program at once.
     let on_second_ctrl_c = "; `tribunal verify` checks the history";
     Interrupt::listen(on_first_ctrl_c, on_second_ctrl_c)
 }

@@ -48,22 +48,23 @@ pub struct RunSeries {
     page: PathBuf,
 }
 
-/// Runs the campaign `count` times, with seeds that increase by `step`. The worst verdict counts.
+/// Runs the campaign `count` times, with seeds that increase by `seed_step`. With 0, all runs have
+/// the same seed. The worst verdict counts.
 pub async fn run(
     plan: &Plan,
     out: &Path,
-    (count, step): (u32, u32),
+    (count, seed_step): (u32, u32),
     interrupt: Interrupt,
 ) -> anyhow::Result<CliOutput<RunSeries>> {
-    let least = HumanTime(plan.time.length.0.saturating_mul(count));
-    eprintln!("{count} runs, with at least {least} of load in total");
+    let load_time = HumanTime(plan.time.length.0.saturating_mul(count));
+    eprintln!("{count} runs, with at least {load_time} of load in total");
     let began = Instant::now();
     let mut series = RunSeries::default();
     series.what.planned = Some(count);
     // All needed kinds of fault begin as missed. Each run removes those that took effect in it.
     series.what.missed = needed_faults(plan)?;
     for number in 0..count {
-        let plan = plan.in_series(u64::from(step) * u64::from(number));
+        let plan = plan.in_series(u64::from(seed_step) * u64::from(number));
         eprintln!("run {} of {count}, seed {}", number + 1, plan.seed);
         let progress = RunProgress::new(Instant::now(), None);
         let leave_running = false;
@@ -86,9 +87,9 @@ pub async fn run(
             series.page = out.join(format!("{name}-series.html"));
         }
         series.save()?;
-        let left = series.forecast(out, &report, count - number - 1);
+        let forecast = series.forecast(out, &report, count - number - 1);
         series.runs.push(report);
-        eprintln!("run {} of {count}: {verdict}{left}", number + 1);
+        eprintln!("run {} of {count}: {verdict}{forecast}", number + 1);
         if interrupt.is_set() {
             break;
         }
@@ -131,9 +132,11 @@ impl RunSeries {
             // A chosen kind of fault counts as covered only if it took effect.
             let is_covered = choice.option != DrawnOption::Faults
                 || effective.any(|fault| fault.fault.name() == choice.value);
+            // The choice is listed either way, and gains one run if it is covered.
             summary.covered.add(choice.clone(), is_covered.into());
 
-            // A needed kind of fault is missed from when it is first chosen until it takes effect.
+            // `missed` has the needed kinds of fault that some run has chosen, but that have not
+            // taken effect in any.
             if summary.covered.runs_with(choice) == 0 && needed.contains(&choice.value) {
                 summary.missed.insert(choice.value.clone());
             }
@@ -153,19 +156,19 @@ impl RunSeries {
         &mut self,
         report: &RunReport,
         choices: &[Choice],
-        passed: Duration,
+        elapsed: Duration,
         args: &SoakArgs,
     ) {
         // `None` for a valid run.
-        let runs_with_this_failure = self.what.add_run(report, passed);
+        let runs_with_this_failure = self.what.add_run(report, elapsed);
         if runs_with_this_failure.is_some() {
             let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
             let mut kind = summary::failure_kind(report);
             if !choices.is_empty() {
                 kind += &format!(" ({})", coverage::describe(choices));
             }
-            let passed = HumanTime(passed).to_string();
-            eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
+            let elapsed = HumanTime(elapsed).to_string();
+            eprintln!("{elapsed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
         }
         match runs_with_this_failure {
             _ if args.keeps_all() => {}
@@ -186,8 +189,8 @@ impl RunSeries {
             return String::new();
         }
         // The last run is not in `self.runs` yet.
-        let each = self.what.time / (self.runs.len() + 1) as u32;
-        let time = HumanTime(each.saturating_mul(runs));
+        let time_per_run = self.what.time / (self.runs.len() + 1) as u32;
+        let time = HumanTime(time_per_run.saturating_mul(runs));
         let bytes = folder_size(&last.run).max(1);
         let needed = bytes.saturating_mul(runs.into());
         // The types are narrower on macOS.
@@ -241,10 +244,10 @@ fn keep_plan_only(run: &Path) {
 
 fn folder_size(folder: &Path) -> u64 {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let each = entries.map(|entry| match entry.metadata() {
+    let sizes = entries.map(|entry| match entry.metadata() {
         Ok(found) if found.is_dir() => folder_size(&entry.path()),
         Ok(found) => found.len(),
         Err(_) => 0,
     });
-    each.sum()
+    sizes.sum()
 }

@@ -1,18 +1,23 @@
 //! `tribunal shrink`: turns a failed run into a short regression test.
 //!
-//! A *plan* holds all options and scenarios of a run. The module [`search`] proposes ever smaller
-//! plans, and `ShrinkRunner` runs them on real processes and says whether the original failure (the
-//! *target*) came back. The search begins with the *suspects*, the scenarios that most likely
-//! caused the failure. Then it goes through several *phases*, each of which leaves out something
-//! else.
+//! A *plan* holds all options and scenarios of a run. The *target* is the failure to reproduce: the
+//! checker that failed, and the kind of anomaly if that is known. `run` takes these steps:
 //!
-//! Real processes do not fail every time. So the search also measures how often the smallest plan
-//! fails. That plan is then saved as a campaign file, with enough rounds to fail 99 times in 100
-//! while the bug exists. A plan is *no test* if its runs can end as unknown, because it might then
-//! not pass even after a fix.
+//! 1. Read the plan and the target from the folder of the failed run.
+//! 2. Let the module [`search`] propose ever smaller plans. It begins with the *suspects*, the
+//!    scenarios that most likely caused the failure. Then it goes through several *phases*, such as
+//!    "fewer faults". `ShrinkRunner` runs each plan on real processes, and says whether the target
+//!    came back. The search *keeps* a smaller plan that fails, and goes on from there.
+//! 3. Save the smallest plan as a campaign file (`finish`). Real processes do not fail every time,
+//!    so the search has measured how often that plan fails. The file gets enough rounds to fail 99
+//!    times in 100 while the bug exists. If no plan has failed, the verdict is unknown instead
+//!    (`report_not_reproduced`).
 //!
-//! Two kinds of run keep their folder: the smallest failing run, and one run for each other checker
-//! that reported a violation on the way.
+//! A regression test must also pass once the bug is fixed. So a plan whose runs can end as unknown
+//! is called *no test*.
+//!
+//! Every run writes a folder, and most of these are removed again. Two kinds stay: that of the
+//! smallest failing run, and one for each other checker that reported a violation on the way.
 
 mod report;
 mod target;
@@ -57,33 +62,22 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
     let (target, original) = failed_check(&args.run, &recorded.system.source)?;
-    let leave_running = false;
-    let mut whole = prepare_machine(recorded, leave_running)?;
-    single::print_system_folder(&whole);
-    // All smaller plans must connect their nodes in the same way. Inside a network namespace, the
-    // whole plan has the virtual network. Nodes that share ports get it whatever the faults. Other
-    // nodes may have it only for one fault, which a smaller plan may drop, so ask for it
-    // explicitly.
-    if is_inside() && !whole.system.info.shares_ports() {
-        whole.system.net = NetKind::Switch;
-    }
-    // Run on after a violation: the first wrong read does not show the kind of anomaly, but later
-    // reads and probes do.
-    whole.checks.stop_on_invalid = false;
+    let whole_plan = prepare_plan(recorded)?;
 
-    // A *script* holds the steps of one scenario. `failed` has those of the failed run, and its
-    // suspects.
-    let load = original.load_time().unwrap_or(whole.time.length.0);
-    let failed = FailedScripts::of(&whole, &original)?;
-    let before = PlanSize::of(&with_scripts(&whole, failed.all.clone()), load);
-    let plans = first_tries(&whole, failed, load);
+    // A *script* holds the steps of one scenario. These are the scripts of the whole failed run,
+    // and those of its suspects.
+    let load_time = original.load_time().unwrap_or(whole_plan.time.length.0);
+    let scripts = FailedScripts::of(&whole_plan, &original)?;
+    let before = PlanSize::of(&with_scripts(&whole_plan, scripts.all.clone()), load_time);
+    let first_plans = first_tries(&whole_plan, scripts, load_time);
 
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve the link `latest` now, because new runs will change it. The user may have named the
     // failed run by that link.
     let from = resolve_link(&args.run);
     let latest = out.join(LATEST);
-    let latest = latest.exists().then(|| resolve_link(&latest));
+    let former_latest = latest.exists().then(|| resolve_link(&latest));
+
     let on_interrupt = "ending with the smallest test so far";
     let (interrupt, _runtime) = Interrupt::listen_blocking(on_interrupt)?;
     let limit = args.time_limit;
@@ -101,32 +95,64 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         last_failure_time: None,
         phase: "the suspects",
         counts_before_phase: (0, 0),
-        count: 0,
+        finished_runs: 0,
         failing_run: None,
         kept: Vec::new(),
         others: Vec::new(),
         last_error: None,
         is_time_up: false,
     };
-    if let Some(found) = search::find_smallest(&mut runner, &plans, args.tries) {
+    if let Some(found) = search::find_smallest(&mut runner, &first_plans, args.tries) {
         let shrunk = runner.finish(from, before, found)?;
         output::emit(format, &shrunk, || shrunk.show(detail))?;
         return Ok(Conclusion::Invalid);
     }
 
     // The failure did not come back. Point `latest` where it pointed before.
-    if let Some(latest) = latest {
-        folder::point_latest(&runner.out, &latest);
+    if let Some(former_latest) = former_latest {
+        folder::point_latest(&runner.out, &former_latest);
     }
+    report_not_reproduced(runner, from, args, format)
+}
+
+/// Prepares this host for the plan of the failed run, and returns the plan from which all smaller
+/// ones are made.
+fn prepare_plan(recorded: Plan) -> anyhow::Result<Plan> {
+    let leave_running = false;
+    let mut plan = prepare_machine(recorded, leave_running)?;
+    single::print_system_folder(&plan);
+
+    // If the plan needs the virtual network, this process has entered a network namespace. All
+    // smaller plans must connect their nodes in the same way. But the need may come from one fault,
+    // which a smaller plan may drop. So ask for the virtual network (`Switch`) explicitly. Nodes
+    // that all listen on the same ports get it in any case.
+    let is_in_namespace = is_inside();
+    if is_in_namespace && !plan.system.info.shares_ports() {
+        plan.system.net = NetKind::Switch;
+    }
+
+    // Run on after a violation: the first wrong read does not show the kind of anomaly, but later
+    // reads and probes do.
+    plan.checks.stop_on_invalid = false;
+    Ok(plan)
+}
+
+/// Prints the unknown verdict of a search in which no plan has failed like the run `from`.
+fn report_not_reproduced(
+    runner: ShrinkRunner,
+    from: PathBuf,
+    args: &ShrinkArgs,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
     // If no plan could run at all, report the error and not a verdict.
     if let Some(error) = runner.last_error
-        && runner.count == 0
+        && runner.finished_runs == 0
     {
         return Err(error);
     }
     let not_again = NotReproduced {
         run: from,
-        tries: runner.count,
+        tries: runner.finished_runs,
     };
     let reason = match runner.interrupt.is_set() {
         true => format!(
@@ -136,7 +162,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         false => not_again.reason(&runner.target.to_string(), args, runner.is_time_up),
     };
     let shown = format!("verdict: unknown: {reason}");
-    let (verdict, time) = (Conclusion::Unknown, began.elapsed());
+    let (verdict, time) = (Conclusion::Unknown, runner.began.elapsed());
     CliOutput::new("shrink", verdict, Some(reason), time, not_again).print(format, |_| shown)
 }
 
@@ -166,24 +192,25 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, SavedReport
 
 /// Runs plans, and keeps the folders of failed runs as long as they may be needed.
 struct ShrinkRunner {
+    /// The folder in which the runs get their folders.
     out: PathBuf,
     target: Target,
     interrupt: Interrupt,
     began: Instant,
+    /// The time limit of the whole command, counted from `began`.
     limit: Duration,
     /// The time that the last run spent outside its rounds.
     overhead: Duration,
-    /// The time of the last failing run, which may have ended early.
+    /// The length of the last failing run, which may have ended early.
     last_failure_time: Option<Duration>,
     /// The name of the current phase of the search, for progress lines.
     phase: &'static str,
     /// The numbers of runs and of kept plans when the phase began.
     counts_before_phase: (u32, usize),
-    /// The number of runs that have finished.
-    count: u32,
+    finished_runs: u32,
     /// A failing run of the current plan, if possible with the original kind of anomaly.
     failing_run: Option<RunReport>,
-    /// A failing run of each plan that the search kept.
+    /// A failing run of each plan that the search kept, in the search's order.
     kept: Vec<RunReport>,
     /// A run for each other checker that reported a violation.
     others: Vec<RunReport>,
@@ -194,10 +221,10 @@ struct ShrinkRunner {
 }
 
 impl PlanRunner for ShrinkRunner {
-    /// Runs a plan once, if that leaves time for `spare` more runs. The outcome counts the run's
-    /// rounds, and whether it failed the target's checker.
-    fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome {
-        let Some(time) = self.time_for(plan, spare) else {
+    /// Runs a plan once, if that leaves time for `reserved_runs` more runs. The outcome counts the
+    /// run's rounds, and whether it failed the target's checker.
+    fn run(&mut self, plan: &Plan, reserved_runs: u32) -> PlanOutcome {
+        let Some(time) = self.time_for(plan, reserved_runs) else {
             self.is_time_up |= !self.interrupt.is_set();
             return PlanOutcome::TimeUp;
         };
@@ -212,46 +239,34 @@ impl PlanRunner for ShrinkRunner {
                 return PlanOutcome::NoTest;
             }
         };
-        self.count += 1;
+        self.finished_runs += 1;
         let mut tally = tally_rounds(&report);
         let took = Duration::from_secs_f64(report.seconds);
         // A scenario may ask for new nodes in each round. The start and the stop of the nodes are
         // then part of the round, so the run has no overhead.
-        if plan
-            .faults
-            .playlist
-            .as_ref()
-            .is_some_and(|it| it.has_fresh_rounds())
-        {
+        let scenarios = plan.faults.playlist.as_ref();
+        if scenarios.is_some_and(|it| it.has_fresh_rounds()) {
             tally.time = took;
         }
         self.overhead = took.saturating_sub(tally.time);
 
         if has_failed(&report, &self.target.checker) {
-            let has_kind = report.checks.iter().any(|it| self.target.is_met_by(it));
-            tally.other_kinds = (!has_kind).into();
+            let has_target_kind = report.checks.iter().any(|it| self.target.is_met_by(it));
+            tally.other_kinds = (!has_target_kind).into();
             tally.fails = 1;
             // An early failure is one that came before the first round.
             tally.early_fails = report.rounds.is_empty().into();
             self.last_failure_time = Some(took);
 
-            // Keep one failing run of this plan, and prefer a run with the original kind of
-            // anomaly.
-            let unneeded = if has_kind || self.failing_run.is_none() {
-                self.failing_run.replace(report)
-            } else {
-                Some(report)
-            };
-            if let Some(report) = unneeded {
-                self.discard(&report);
-            }
+            self.keep_one_failing_run(report, has_target_kind);
             return PlanOutcome::Ran(tally);
         }
 
         let verdict = report.verdict;
         self.keep_other_finding(report);
 
-        // A load that was cut short proves nothing against its plan.
+        // The target did not come back. If the time limit has shortened the load, the plan might
+        // still have failed later, so this run must not count against it.
         let is_cut_short = time < plan.time.length.0;
         self.is_time_up |= is_cut_short && !self.interrupt.is_set();
         match verdict {
@@ -263,13 +278,13 @@ impl PlanRunner for ShrinkRunner {
 
     /// Begins the next phase of the search.
     fn begin_step(&mut self, name: &'static str) {
-        let (runs, kept) = self.counts_before_phase;
+        let (runs_before, kept_before) = self.counts_before_phase;
         // Report the previous phase if it ran plans and kept none.
-        if self.count > runs && self.kept.len() == kept {
-            let runs = self.count - runs;
+        if self.finished_runs > runs_before && self.kept.len() == kept_before {
+            let runs = self.finished_runs - runs_before;
             self.print_phase_result(&format!("nothing smaller fails as soon; runs: {runs}"));
         }
-        self.counts_before_phase = (self.count, self.kept.len());
+        self.counts_before_phase = (self.finished_runs, self.kept.len());
         self.phase = name;
     }
 
@@ -303,17 +318,32 @@ impl PlanRunner for ShrinkRunner {
 }
 
 impl ShrinkRunner {
-    /// Returns the load time that a plan can have if `spare` failing runs must still follow. At
-    /// most a third of the limit is reserved for those runs. Returns `None` if the time left is too
-    /// short for a failure.
-    fn time_for(&self, plan: &Plan, spare: u32) -> Option<Duration> {
-        let failing = self.last_failure_time.unwrap_or(self.overhead);
-        let reserve = failing.saturating_mul(spare).min(self.limit / 3);
+    /// Returns the length of the load for the next run of a plan, which the time limit may shorten.
+    /// Time is reserved for `reserved_runs` further failing runs, but at most a third of the limit.
+    /// Returns `None` after Ctrl-C, or if the time left is too short for one failing run.
+    fn time_for(&self, plan: &Plan, reserved_runs: u32) -> Option<Duration> {
+        let failing_run_time = self.last_failure_time.unwrap_or(self.overhead);
+        let reserve = failing_run_time
+            .saturating_mul(reserved_runs)
+            .min(self.limit / 3);
         let left = self.limit.checked_sub(self.began.elapsed() + reserve)?;
-        if self.interrupt.is_set() || left <= failing.max(self.overhead) {
+        if self.interrupt.is_set() || left <= failing_run_time.max(self.overhead) {
             return None;
         }
         Some(plan.time.length.0.min(whole_millis(left - self.overhead)))
+    }
+
+    /// Keeps the folder of one failing run of the current plan: this run, or the earlier one. A run
+    /// with the target's kind of anomaly is preferred.
+    fn keep_one_failing_run(&mut self, report: RunReport, has_target_kind: bool) {
+        let unneeded = if has_target_kind || self.failing_run.is_none() {
+            self.failing_run.replace(report)
+        } else {
+            Some(report)
+        };
+        if let Some(report) = unneeded {
+            self.discard(&report);
+        }
     }
 
     /// Keeps the run if it is the first to fail some other check, and otherwise removes its folder.
@@ -340,19 +370,21 @@ impl ShrinkRunner {
         );
     }
 
+    /// Removes the folder of a run.
     fn discard(&self, report: &RunReport) {
         folder::remove(&self.out, &report.run);
     }
 
+    /// Runs a plan on real processes, with a load of the length `time`.
     fn execute(&self, plan: &Plan, time: Duration) -> anyhow::Result<RunReport> {
-        let mut smaller = plan.clone();
-        smaller.time.length = Time(time);
-        let place = format!("{}, run {}", self.phase, self.count + 1);
-        let progress = RunProgress::new(Instant::now(), Some(place));
+        let mut timed_plan = plan.clone();
+        timed_plan.time.length = Time(time);
+        let progress_label = format!("{}, run {}", self.phase, self.finished_runs + 1);
+        let progress = RunProgress::new(Instant::now(), Some(progress_label));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
         let leave_running = false;
         let run = single::run(
-            &smaller,
+            &timed_plan,
             FaultSource::Plan,
             out,
             leave_running,
@@ -372,21 +404,22 @@ impl ShrinkRunner {
         found: SmallestPlan,
     ) -> anyhow::Result<ShrinkReport> {
         let mut report = self.kept.swap_remove(found.number);
-        let others = self.kept.iter().chain(&self.failing_run);
-        others.for_each(|other| self.discard(other));
+        let unneeded = self.kept.iter().chain(&self.failing_run);
+        unneeded.for_each(|run| self.discard(run));
         folder::point_latest(&self.out, &report.run);
 
         let tally = found.tally;
         let test = tally.make_test(&found.plan);
-        // Estimate the time of the test on a fixed system. Besides its rounds, a run starts the
-        // cluster, has a burst of contention (`pressure`), and stops.
+        // Estimate how long the test will take once the bug is fixed. Besides its rounds, a run
+        // starts the cluster, has a burst of contention (`pressure`), and stops.
         let start = Duration::from_secs_f64(report.seconds_to_first_operation.unwrap_or(0.0));
         let time_to_pass = tally.time_to_pass(&test, start + test.load.pressure.0 + RUN_OVERHEAD);
+
         let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
         // The file's heading says how reliably the test fails. Most scenarios get there with more
         // rounds. Some, such as an upgrade, work only once on the same nodes. These need several
         // runs with different seeds instead, and only then is `runs_needed` set.
-        let promise = match tally.runs_needed(&test) {
+        let reliability = match tally.runs_needed(&test) {
             _ if !found.is_test => "It can end as unknown, so it is no test".to_owned(),
             _ if !tally.has_known_rate() => format!(
                 "After only {}, its rounds are a guess",
@@ -395,7 +428,7 @@ impl ShrinkRunner {
             Some(runs) => format!("With {runs} seeds, it fails 99 times in 100"),
             None => "It has enough rounds to fail 99 times in 100".to_owned(),
         };
-        let heading = format!("# From {name}. {promise}.\n");
+        let heading = format!("# From {name}. {reliability}.\n");
         let campaign = heading + &test.to_short_toml(&report.run)?;
         let file = report.run.join(CAMPAIGN);
         write(&file, &campaign)?;
@@ -421,7 +454,7 @@ impl ShrinkRunner {
                 again: format!("{} run {}", program::name(), shell_path(&file)),
                 before,
                 after: PlanSize::of(&test, tally.time_to_fail()),
-                tried: self.count,
+                tried: self.finished_runs,
                 seconds: self.began.elapsed().as_secs_f64(),
                 others: others.collect(),
             },

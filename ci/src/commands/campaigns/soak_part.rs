@@ -67,6 +67,7 @@ impl SoakPart {
             seed: Some(seed),
             ..typed
         };
+        // Two flags of `soak` itself are not among the options, but define the soak too.
         let text_to_digest = format!("{options:?} {} {}", args.limit, args.swarm);
 
         let mut part = SoakPart {
@@ -82,12 +83,12 @@ impl SoakPart {
         if args.shard.is_some() {
             earlier = part.head.read_earlier(&part.folder)?;
         }
-        let results = earlier.map(|it| part.go_on_from(it));
+        let results = earlier.map(|it| part.resume_from(it));
         Ok((part, results))
     }
 
     /// Resumes from the shard's earlier result file, and returns the summary in it.
-    fn go_on_from(&mut self, earlier: ShardResult) -> Summary {
+    fn resume_from(&mut self, earlier: ShardResult) -> Summary {
         self.head.began_unix_ms = earlier.began_unix_ms;
         self.runs_before = earlier.summary.verdicts.total() as usize;
         if let Some(SoakProgress { runs, seconds_left }) = earlier.read_progress() {

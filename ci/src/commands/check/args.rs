@@ -6,9 +6,20 @@
 //!   them.
 //! - *Generated* searches, to which the check itself gives ever wider bounds.
 //!
-//! An *unrestricted* check has all three: a few seeds, the predefined searches, the generated ones,
-//! and more seeds. With `--for`, it then goes on until that time is up. A flag that names bounds, a
-//! profile, a prefix or a property restricts the check, usually to predefined searches only.
+//! A check is *unrestricted* unless a flag names bounds, a profile, a prefix or a property. Some
+//! systems need no predefined searches, and their check is then *all generated*. These two facts
+//! decide the stages:
+//!
+//! | stage | runs if the check is |
+//! |---|---|
+//! | `FirstSeeds` | unrestricted |
+//! | `Written` | not all generated |
+//! | `Generated` | unrestricted, or all generated |
+//! | `LastSeeds` | unrestricted |
+//! | `Goals` | all generated |
+//! | `MoreSeeds`, `MoreSearches` | unrestricted, and has `--for` (`goes_on`) |
+//!
+//! A system that cannot be simulated has no seeds, and one without a cluster no generated searches.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -164,6 +175,7 @@ impl CheckArgs {
         };
         let mut shard = None;
         if let Some((number, count)) = self.shard {
+            // A shard records the commands of all searches, before it selects its own.
             let (out, searches) = (self.out.clone(), command.lines(&profiles));
             shard = Some(Shard {
                 number,
@@ -198,7 +210,8 @@ impl CheckArgs {
         is_unrestricted: bool,
         is_all_generated: bool,
     ) -> Vec<Stage> {
-        // Simulations cannot obey the flags that restrict a check.
+        // Simulations choose their own sizes and paths, so they cannot obey the flags that restrict
+        // a check.
         let has_seeds = is_unrestricted && system.simulates();
         // Only a system that is modelled as a cluster of nodes has the ingredients to generate
         // from.
@@ -246,9 +259,11 @@ impl CheckArgs {
         stages
     }
 
-    /// Returns whether `--bug` names a seeded bug that the searches are known to find, which is
-    /// known only for built-in systems. Such a check skips the first seeds, because its purpose is
-    /// to show the bug's listed property on the shortest path.
+    /// Returns whether `--bug` names a seeded bug that the searches are known to find. That is
+    /// known only for built-in systems.
+    ///
+    /// Such a check should show the property that is listed for the bug, on the shortest path. A
+    /// simulation might find another property or a longer path, so the first seeds are skipped.
     fn has_known_bug(&self, system: &dyn System) -> bool {
         let mut bugs = system.bugs().iter();
         let bug = bugs.find(|bug| Some(bug.name) == self.bug.as_deref());
@@ -256,6 +271,7 @@ impl CheckArgs {
             && !registered::is_own(system.name())
     }
 
+    /// Adds the flags about limits and the engine to the options that select the model.
     fn options(&self, of_model: CheckOptions) -> CheckOptions {
         CheckOptions {
             timeout: self.timeout.map(|Time(timeout)| timeout),
@@ -291,17 +307,17 @@ impl CheckArgs {
     /// Returns the folder for checkpoints. It must hold none of these searches for `--checkpoint`,
     /// and at least one for `--resume`.
     fn checkpoint_folder(&self, profiles: &[Profile]) -> anyhow::Result<Option<&Path>> {
-        let is_there = |folder: &Path| {
+        let has_checkpoint = |folder: &Path| {
             let mut files = profiles.iter().map(|it| checkpoint_path(folder, it));
             files.any(|file| file.exists())
         };
         match (&self.resume, &self.checkpoint) {
-            (Some(folder), _) if !is_there(folder) => refuse!(
+            (Some(folder), _) if !has_checkpoint(folder) => refuse!(
                 "{0} contains none of these searches; repeat the flags that you passed with \
                  --checkpoint {0}",
                 shell_path(folder)
             ),
-            (None, Some(folder)) if is_there(folder) => refuse!(
+            (None, Some(folder)) if has_checkpoint(folder) => refuse!(
                 "{0} already contains a search; continue it with --resume {0}, or choose another \
                  folder",
                 shell_path(folder)
@@ -335,14 +351,15 @@ impl CheckArgs {
         command: &CheckCommand,
         shard: (usize, usize),
     ) -> anyhow::Result<Vec<Profile>> {
-        let (searches, parts) = (all.len(), shard.1);
+        let (searches, (_, parts)) = (all.len(), shard);
         if parts > searches {
             let system = &self.system;
             refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
         }
         create_folder(&self.out)?;
-        // Divide the searches by the times that ship with the program, which are the same on every
-        // host.
+        // Balance the shards by the expected duration of each search. Use only the estimates that
+        // ship with the program, because this host's own measurements would differ from the
+        // others'.
         let with_users_cache = false;
         let shipped = EtaCache::read(with_users_cache);
         let time_and_name = |profile: &Profile| {

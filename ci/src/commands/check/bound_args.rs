@@ -1,8 +1,12 @@
 //! The flags that choose bounds and settings, which `check` and `explore` share.
 //!
-//! A check *widens* by generating searches with ever larger bounds. `whole` is the name of the
-//! search within a system's default bounds. `--drift` limits how far one node's clock may get ahead
-//! of another's.
+//! Each system proposes its own bounds, and `--bounds` chooses among those. Single values are then
+//! overridden by flags such as `--nodes 3`, `--crashes 1` and `--set pre-vote=1`. `BoundArgs`
+//! converts both ways: `bounds` applies the flags, and `of` with `to_flags` gives the flags that
+//! repeat a search.
+//!
+//! In the help, a check *widens* by generating searches with ever larger bounds, and `whole` is the
+//! name of the search within a system's default bounds.
 
 use std::collections::BTreeMap;
 
@@ -65,12 +69,12 @@ pub struct LimitArgs(BTreeMap<Limit, u8>);
 impl Args for LimitArgs {
     fn augment_args(command: Command) -> Command {
         let flag = |limit: Limit| {
-            let (flag, any) = match limit {
+            let (name, any) = match limit {
                 Limit::InFlight => ("in-flight", "; 0 means no limit"),
                 _ if limit.may_be_any() => (limit.name(), ", or `any`"),
                 _ => (limit.name(), ""),
             };
-            let flag = Arg::new(limit.name()).long(flag).value_name("N");
+            let flag = Arg::new(limit.name()).long(name).value_name("N");
             let help = format!("At most N {}{any}", show::limit_nouns(limit).1);
             let parse = move |text: &str| match text {
                 ANY_WORD if limit.may_be_any() => Ok(ANY),
@@ -172,8 +176,9 @@ impl BoundArgs {
         Ok(bounds)
     }
 
-    /// Returns the flags as the user typed them. Defaults are kept, because the default of one
-    /// search may be a change for another.
+    /// Returns the flags as the user typed them. A flag stays even if its value is the
+    /// system's default, because a predefined search may have another value that the flag
+    /// overrides.
     pub fn to_flags(&self) -> Vec<String> {
         let flag = |name: &str, value: String| format!("--{} {value}", name.replace('_', "-"));
         let mut words = Vec::new();

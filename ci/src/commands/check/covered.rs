@@ -52,7 +52,11 @@ pub struct Exemption {
     reason: Option<String>,
 }
 
-/// Returns the rows on coverage, in the order in which they are printed.
+/// Returns the rows on coverage, in the order in which they are printed. There are three cases:
+///
+/// 1. After a violation, only `generated`.
+/// 2. For a summary of a check with generated searches, also `frontier` and `not checked`.
+/// 3. Otherwise all rows that apply. `--verbose` asks for these with `Detail::Full`.
 pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let report = &results.report;
     // If all searches are generated, the report has already counted them above these rows.
@@ -74,12 +78,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
         ));
         // The frontier says the most. With it, the other details are left to `--verbose`.
         if detail == Detail::Summary {
-            rows.extend(
-                results
-                    .omissions
-                    .unsearched
-                    .map(|it| ("not checked", it.to_owned())),
-            );
+            rows.extend(not_checked_row(results));
             return rows;
         }
     }
@@ -111,13 +110,15 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
         }
         skipped.push(ALWAYS_SKIPPED.to_owned());
     }
-    rows.extend(
-        omissions
-            .unsearched
-            .map(|parts| ("not checked", parts.to_owned())),
-    );
+    rows.extend(not_checked_row(results));
     rows.extend(under_heading("skipped", skipped));
     rows
+}
+
+/// Names the parts of the protocol that its model leaves out, if there are any.
+fn not_checked_row(results: &CheckResults<'_>) -> Option<Row> {
+    let parts = results.omissions.unsearched?;
+    Some(("not checked", parts.to_owned()))
 }
 
 /// Turns `texts` into rows, of which only the first has the heading.
@@ -223,10 +224,12 @@ pub fn state_count(results: &CheckResults<'_>) -> u64 {
 
 /// Returns the properties that hold, but were not checked in every state.
 ///
-/// Besides goals, there are two kinds of property, and both have the kind `Always`. An invariant is
-/// evaluated in every state, but may declare that it leaves out some cases. A *recovery property*
-/// says that some path without faults leads to progress. That is costly, so it may be checked in
-/// only some states, and only it has a `count` of those.
+/// Two kinds of property can be checked only in part. Both count as `PropertyKind::Always`:
+///
+/// - An invariant is evaluated in every state, but may declare that it leaves out some cases. Its
+///   `count` is `None`.
+/// - A *recovery property* says that some path without faults leads to progress. That is costly, so
+///   it may be checked in only some states. Its `count` is the number of those.
 pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let states = state_count(results);
     let properties = results.report.properties.iter();
@@ -269,7 +272,7 @@ fn skipped_in_searches(results: &CheckResults<'_>) -> Vec<String> {
         ));
     }
 
-    let is_explained = !texts.is_empty();
+    let has_named_searches = !texts.is_empty();
     let mut exemptions = exemptions(results);
     // Properties with the same count and reason share a line.
     exemptions.sort_by_key(|exemption| Reverse(exemption.judged));
@@ -281,10 +284,11 @@ fn skipped_in_searches(results: &CheckResults<'_>) -> Vec<String> {
         let [judged, states] = [exemption.judged, exemption.states].map(with_commas);
         let mut text = format!("{names}: checked in {judged} of {states} states");
         match &exemption.reason {
+            // The property was evaluated in every state, so the counts would say nothing.
             Some(reason) if judged == states => text = format!("{names}: {reason}"),
             Some(reason) => text += &format!("; {reason}"),
             // The lines above already name the searches that skipped properties.
-            None if is_explained => {}
+            None if has_named_searches => {}
             None => text += "; not where its precondition is false",
         }
         texts.push(text);

@@ -123,7 +123,7 @@ impl Frontier {
             let limits = limits.into_iter().filter(|(_, count)| *count > 0);
             let all = [("nodes", bounds.nodes)].into_iter().chain(limits);
             json!({
-                "bounds": object(all.chain(search.chosen_settings(self.settings))),
+                "bounds": object(all.chain(search.settings_off_default(self.settings))),
                 "host": search.host.name(),
                 "from": search.from,
                 "states": search.states,
@@ -159,6 +159,7 @@ impl Frontier {
             with_few_messages,
         ];
 
+        // Clusters of other sizes get less room in the report.
         let sizes = BTreeSet::from_iter(self.searches.iter().map(|it| it.bounds.nodes));
         for nodes in sizes.into_iter().filter(|it| *it != self.usual_nodes) {
             groups.push(self.choose(count / 2, |it| it.bounds.nodes == nodes));
@@ -206,7 +207,7 @@ impl Frontier {
     /// 5. has more states.
     fn rank(&self, search: &CompleteSearch, chosen: &[CompleteSearch]) -> impl Ord + use<> {
         let writes = search.bounds.get(Limit::Operations);
-        let settings = search.chosen_settings(self.settings).count();
+        let changed_settings = search.settings_off_default(self.settings).count();
         let beyond_chosen = |limit: &Limit| {
             let most = chosen
                 .iter()
@@ -216,13 +217,13 @@ impl Frontier {
             // Count at most two events of a kind: a third says less than the first of another kind.
             search.bounds.get(*limit).min(2).saturating_sub(most)
         };
-        let further: u8 = USUAL_EVENTS.iter().map(beyond_chosen).sum();
-        let conflicts = chosen.is_empty() && writes > 1;
+        let new_events: u8 = USUAL_EVENTS.iter().map(beyond_chosen).sum();
+        let is_first_with_two_writes = chosen.is_empty() && writes > 1;
         (
             writes > 0,
-            Reverse(settings),
-            conflicts,
-            further,
+            Reverse(changed_settings),
+            is_first_with_two_writes,
+            new_events,
             search.states,
         )
     }
@@ -259,7 +260,7 @@ impl Frontier {
         if search.has_few_messages() {
             texts.push(self.count_text(Limit::InFlight, search.bounds.get(Limit::InFlight)));
         }
-        let settings = search.chosen_settings(self.settings);
+        let settings = search.settings_off_default(self.settings);
         texts.extend(settings.map(|(name, value)| format!("{name} {value}")));
         texts
     }
@@ -322,7 +323,7 @@ impl CompleteSearch {
     }
 
     /// The settings that differ from their defaults.
-    fn chosen_settings(&self, all: &[Setting]) -> impl Iterator<Item = (&'static str, u8)> {
+    fn settings_off_default(&self, all: &[Setting]) -> impl Iterator<Item = (&'static str, u8)> {
         all.iter().filter_map(move |setting| {
             let value = self.bounds.setting(all, setting.name);
             (value != setting.default).then_some((setting.name, value))
@@ -347,8 +348,8 @@ impl CompleteSearch {
             && has_disk_writes
             && (own.nodes, self.from) == (theirs.nodes, other.from)
             && self
-                .chosen_settings(settings)
-                .eq(other.chosen_settings(settings))
+                .settings_off_default(settings)
+                .eq(other.settings_off_default(settings))
     }
 }
 

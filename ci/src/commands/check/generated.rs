@@ -9,8 +9,9 @@
 //! 2. Run them in parallel, each on one core (`Batch`).
 //! 3. Add each outcome to the results, and tell the generator (`record_search`).
 //!
-//! That ends at a violation, at a limit such as Ctrl-C, or when a budget of states is spent. With
-//! `--for`, it then goes on until that time is up.
+//! `run_batches` is that loop, and ends at a violation or at a limit such as Ctrl-C. A check enters
+//! it in two ways. `run_usual` goes on until a *budget* of states is spent. With `--for`,
+//! `run_until` later continues without a budget, until that time is up.
 //!
 //! A search that grows too large is simply dropped. A goal that one search misses is no violation
 //! either, since a wider search may reach it. A later stage of the check requires the goals.
@@ -86,6 +87,7 @@ type SearchResult = Result<SearchOutcome, CheckError>;
 
 /// The generated searches of one check.
 pub struct Generation<'a> {
+    /// The system, and the user's request with its options.
     plan: CheckPlan<'a>,
     generator: Generator,
     totals: GeneratedRun,
@@ -94,13 +96,13 @@ pub struct Generation<'a> {
     /// True if such a search was complete.
     has_complete_write: bool,
     /// The number of searches that left a recovery property undecided.
-    undecided: usize,
+    undecided_searches: usize,
     /// True if a time limit, and not a budget of states, ends the searches.
     ends_in_time: bool,
     /// The properties that were violated only after dozens of duplicates or crashes, as when a
-    /// counter overflows.
+    /// counter overflows. Such a violation does not count, and gets one note for each property.
     dismissed: BTreeSet<&'static str>,
-    /// The error of the first search whose states had no end.
+    /// The error of the first search that seemed to have infinitely many states.
     endless: Option<CheckError>,
     /// The error of the first search whose bounds the system has refused.
     refusal: Option<CheckError>,
@@ -131,12 +133,12 @@ impl<'a> Generation<'a> {
         let with_users_cache = false;
         let shipped = EtaCache::read(with_users_cache);
         let states_of = |name: &str| {
-            let own = predefined
+            let run_here = predefined
                 .profiles
                 .iter()
                 .find(|search| search.name == name);
-            let usual = shipped.shipped_states(plan.system.name(), name);
-            usual.or(own.map(|search| search.states_unique))
+            let shipped_states = shipped.shipped_states(plan.system.name(), name);
+            shipped_states.or(run_here.map(|search| search.states_unique))
         };
 
         let mut generator = Generator::new(ingredients, states_of);
@@ -146,6 +148,7 @@ impl<'a> Generation<'a> {
         if bounds.base == BoundSet::Narrow && !has_own_bases {
             generator.set_budget(generator.budget() / NARROW_DIVISOR);
         }
+        // Each shard widens only the predefined searches that it has run itself.
         if let Some(shard) = &plan.request.shard {
             let has_run = |name: &str| predefined.profiles.iter().any(|search| search.name == name);
             generator.keep_share((shard.number, shard.count), has_run);
@@ -157,7 +160,7 @@ impl<'a> Generation<'a> {
             totals: GeneratedRun::default(),
             has_tried_write: false,
             has_complete_write: false,
-            undecided: 0,
+            undecided_searches: 0,
             ends_in_time: false,
             dismissed: BTreeSet::new(),
             endless: None,
@@ -198,7 +201,9 @@ impl<'a> Generation<'a> {
     ///
     /// That is so if no search with a client's write was complete, or if nothing but faults
     /// happened. This function records either in `results.gaps`, which makes the verdict unknown.
-    /// It fails instead if there is an error that explains it.
+    ///
+    /// An error that was set aside is returned now if it is the likely cause: `endless` if no
+    /// search with a write was complete, and `refusal` if no search began at all.
     fn require_meaningful_search(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let lacks_write =
             results.is_all_generated && self.has_tried_write && !self.has_complete_write;
@@ -238,8 +243,11 @@ impl<'a> Generation<'a> {
         self.ends_in_time = true;
 
         let mut why = self.run_batches(Some(time), results)?;
-        if self.undecided >= UNDECIDED_MAX {
-            why.get_or_insert(format!("ended after {} undecided searches", self.undecided));
+        if self.undecided_searches >= UNDECIDED_MAX {
+            why.get_or_insert(format!(
+                "ended after {} undecided searches",
+                self.undecided_searches
+            ));
         }
         if self.plan.began.elapsed() < time
             && let Some(run) = &mut results.generated
@@ -260,9 +268,10 @@ impl<'a> Generation<'a> {
         let line = Mutex::new(ProgressLine::new());
         let began = Instant::now();
 
-        let mut limit = None;
+        let mut stop_reason = None;
         // A violation clears `goes_on`.
-        while limit.is_none() && results.goes_on && self.undecided < UNDECIDED_MAX {
+        while stop_reason.is_none() && results.goes_on && self.undecided_searches < UNDECIDED_MAX {
+            // Read this first, because the next batch reserves more of the budget.
             let spent = self.generator.spent();
             let searches = self.generator.next_batch();
             if searches.is_empty() {
@@ -281,9 +290,9 @@ impl<'a> Generation<'a> {
                 needed: AtomicUsize::new(searches.len()),
             };
             for (search, result) in searches.iter().zip(batch.run()) {
-                limit = limit.or(self.record_search(search, result, results)?);
+                stop_reason = stop_reason.or(self.record_search(search, result, results)?);
             }
-            limit = limit.or_else(|| reached_limit(self.plan, time, &interrupt));
+            stop_reason = stop_reason.or_else(|| reached_limit(self.plan, time, &interrupt));
         }
 
         line.into_inner().expect("no thread has panicked").finish();
@@ -299,11 +308,11 @@ impl<'a> Generation<'a> {
                 results.report.bounds = largest.bounds.named(results.report.settings);
             }
         }
-        Ok(limit)
+        Ok(stop_reason)
     }
 
-    /// Estimates when the searches will end, given that `spent` of the budget was used since
-    /// `began`.
+    /// Estimates when the searches will end, for the progress line. They have `spent` this many
+    /// states of the budget since `began`, and are assumed to keep that pace.
     fn expected_end(&self, began: Instant, spent: u64, time: Option<Duration>) -> Option<Instant> {
         if self.ends_in_time {
             return self.plan.began.checked_add(time?);
@@ -340,13 +349,14 @@ impl<'a> Generation<'a> {
             return Ok(None);
         }
 
+        // Only an undecided recovery property has a `why`: the state for which no path was found.
         let mut properties = report.properties.iter();
         let undecided =
             properties.find(|it| it.result == PropertyResult::Unknown && it.why.is_some());
         if let Some(property) = undecided {
-            self.undecided += 1;
-            let undecided = &mut results.gaps.undecided;
-            undecided.get_or_insert_with(|| (property.name, command()));
+            self.undecided_searches += 1;
+            let first_undecided = &mut results.gaps.undecided;
+            first_undecided.get_or_insert_with(|| (property.name, command()));
         }
 
         if let Some(property) = outcome.dismissed.filter(|it| self.dismissed.insert(it)) {
@@ -367,24 +377,24 @@ impl<'a> Generation<'a> {
             results.omissions.add(outcome.omissions);
         }
 
-        let limit = match &report.verdict {
+        let stop_reason = match &report.verdict {
             Verdict::Unknown(why) if report.is_cut_short && !outcome.is_too_large => {
                 Some(why.clone())
             }
             _ => None,
         };
         add_to_report(report, results);
-        Ok(limit)
+        Ok(stop_reason)
     }
 
-    /// Takes the error of a search that could not begin or end. Fails unless the other searches can
-    /// go on without it.
+    /// Handles the error of a search that could not begin or end. Returns the error if it must end
+    /// the whole check. Otherwise it is ignored, or set aside for `require_meaningful_search`.
     fn record_error(&mut self, search: &GeneratedSearch, error: CheckError) -> anyhow::Result<()> {
         use CheckError::{Bounds, Endless, PrefixDoesNotFit, PrefixNeeds};
 
         match error {
-            // A trial allows any number of some event. If it fails, a search with a finite bound
-            // follows.
+            // The generator may first try to allow any number of some event, in a *trial*. If that
+            // fails, it goes on with a finite bound.
             Bounds(_) | Endless { .. } if search.is_trial() => {}
             // Some features exclude each other. The report lists pairs that never meet.
             error @ (Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. }) => {
@@ -445,6 +455,7 @@ fn reached_limit(
 /// A set of searches that run in parallel.
 struct Batch<'a> {
     plan: CheckPlan<'a>,
+    /// The totals of the earlier batches.
     so_far: &'a GeneratedRun,
     /// The events of a wide, complete search, for the progress line.
     headline: Option<String>,
@@ -455,8 +466,9 @@ struct Batch<'a> {
     time: Option<Duration>,
     interrupt: &'a Interrupt,
     line: &'a Mutex<ProgressLine>,
-    /// The number of searches up to and including the first with a violation. The result thus does
-    /// not depend on which thread is faster.
+    /// The number of searches whose results count. At first that is all of them. A violation lowers
+    /// it, so that the later searches stop, while the earlier ones finish. The check thus always
+    /// reports the first search with a violation, whichever thread is faster.
     needed: AtomicUsize,
 }
 
@@ -501,6 +513,7 @@ impl Batch<'_> {
         Some(self.time?.saturating_sub(self.plan.began.elapsed()))
     }
 
+    /// Runs one search of the batch, on the calling thread.
     fn search(&self, index: usize) -> SearchResult {
         let (system, search) = (self.plan.system, &self.searches[index]);
         let options = CheckOptions {

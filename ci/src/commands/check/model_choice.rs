@@ -8,7 +8,8 @@
 //! |---|---|
 //! | none | all of the system's |
 //! | `--profile NAME` | only that one |
-//! | `--prefix`, or bounds such as `--crashes 2` | usually a single unnamed one, with these bounds |
+//! | `--prefix NAME` | a single unnamed one, which starts with that prefix |
+//! | bounds such as `--crashes 2` | a single unnamed one; some systems apply them to each profile instead |
 //! | `--bounds narrow`, for a quicker check | all except `WHOLE`, which has the default bounds |
 //! | `--bounds wide` | all, and one with wider bounds |
 
@@ -33,7 +34,7 @@ pub struct ModelChoice {
     pub host: Granularity,
     pub bounds: BoundArgs,
     pub profile: Option<String>,
-    /// The name of the prefix.
+    /// The value of `--prefix`: the name of the steps from whose end a search starts.
     pub from: Option<String>,
     pub property: Option<String>,
 }
@@ -62,15 +63,7 @@ impl ModelChoice {
     /// not have.
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
         if let Some(bug) = &self.bug {
-            let bug = lookup::bug(system.name(), system.bugs(), bug)?;
-            // Warn if this check is not known to find the bug, because a valid verdict would
-            // mislead. `bug.hosts` lists the ways to find it: `run`, `simulate`, and values of
-            // `--host`.
-            let needs_simulations = bug.hosts == SEEDS;
-            let is_found_by_simulations_here = needs_simulations && self.is_unrestricted();
-            if !is_found_by_simulations_here {
-                lookup::warn_if_hidden(bug, self.host.name());
-            }
+            self.check_bug(system, bug)?;
         }
         // The prefix `START` means no prefix at all.
         let named_prefix = self.from.as_deref().filter(|from| *from != START);
@@ -84,7 +77,9 @@ impl ModelChoice {
         if let Some(property) = &self.property {
             check_property(system, property)?;
         }
+
         let usual = CheckOptions::new(self.bounds.bounds(system)?);
+        // Without `--prefix`, the system may have a default prefix.
         let from = match &self.from {
             Some(_) => named_prefix,
             None => system.usual_start(&usual.bounds),
@@ -96,6 +91,20 @@ impl ModelChoice {
             property: self.property.clone(),
             ..usual
         })
+    }
+
+    /// Refuses an unknown seeded bug. Warns if this check is not known to find the bug, because a
+    /// valid verdict would mislead.
+    fn check_bug(&self, system: &dyn System, name: &str) -> anyhow::Result<()> {
+        let bug = lookup::bug(system.name(), system.bugs(), name)?;
+        // `bug.hosts` lists the ways to find it: `run`, `simulate`, and values of `--host`. `SEEDS`
+        // is the list for a bug that needs simulations, which only an unrestricted check has.
+        let needs_simulations = bug.hosts == SEEDS;
+        let is_found_by_simulations_here = needs_simulations && self.is_unrestricted();
+        if !is_found_by_simulations_here {
+            lookup::warn_if_hidden(bug, self.host.name());
+        }
+        Ok(())
     }
 
     /// The options of the chosen profile, or of a search within the chosen bounds.
@@ -115,9 +124,9 @@ impl ModelChoice {
         let has_bounds_of_one_search = self.bounds.are_given() && !system.bounds_are_for_all();
         let is_single_search = self.from.is_some() || has_bounds_of_one_search;
 
-        // `--bounds narrow` generates fewer searches, and drops the profile `WHOLE`. Refuse the
-        // flag if it can do neither. Only a model of a cluster has the ingredients to generate
-        // from.
+        // `--bounds narrow` has two effects: the check generates fewer searches, and it drops the
+        // profile `WHOLE`. Refuse the flag if neither applies. Searches are generated from a
+        // system's *ingredients*, which only a model of a cluster has.
         let is_narrow = self.bounds.base == BoundSet::Narrow;
         let generates = self.is_unrestricted() && system.ingredients().is_some();
         let can_drop_whole = || !is_single_search && has_whole_and_others(system);
@@ -137,8 +146,8 @@ impl ModelChoice {
             proposed.bounds = self.bounds.apply_to(proposed.bounds, system)?;
             // The user's flags can make two searches identical. Keep only the first, unless
             // `--profile` may name either.
-            let asked = |profile: &Profile| (profile.bounds, profile.from, profile.property);
-            let is_same = |known: &Profile| asked(known) == asked(&proposed);
+            let search_of = |profile: &Profile| (profile.bounds, profile.from, profile.property);
+            let is_same = |known: &Profile| search_of(known) == search_of(&proposed);
             if self.profile.is_some() || !profiles.iter().any(is_same) {
                 profiles.push(proposed);
             }
@@ -158,15 +167,16 @@ impl ModelChoice {
     /// Returns whether generated searches can replace all predefined ones. Predefined searches
     /// still run if the user names one or sets their size.
     pub fn needs_no_profiles(&self, system: &dyn System) -> bool {
-        // A profile is "on request" if generated searches go beyond its bounds anyway. A system
-        // that defines no profiles of its own has only such ones.
+        // A profile is *on request* if a default check leaves it out, because generated searches go
+        // beyond its bounds anyway. A system that defines no profiles of its own has only such
+        // ones.
         let are_on_request = system.profiles().iter().all(|it| it.is_on_request);
         let is_named = self.profile.is_some() || self.from.is_some();
         are_on_request && !is_named && !self.bounds.choose_size()
     }
 
-    /// Returns the flags that choose this model, or its predefined search `search` if that is not
-    /// empty.
+    /// Returns the flags that repeat these choices. If `search` is not empty, they also select the
+    /// profile with that name.
     pub fn flags(&self, search: &str) -> Vec<String> {
         let mut words = Vec::new();
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));

@@ -3,7 +3,8 @@
 //! The stages are made of three kinds of work:
 //!
 //! - Random simulations of larger clusters. The code calls each a *seed*.
-//! - The searches that the system *predefines*. Each is a `Profile`.
+//! - The searches that the system *predefines*, with bounds that its author wrote. Each is a
+//!   `Profile`, and their stage is called `Written`.
 //! - *Generated* searches, to which the check itself gives ever wider bounds.
 
 use std::path::PathBuf;
@@ -15,6 +16,7 @@ use tribunal_terminal::units::Time;
 
 use super::model_choice::ModelChoice;
 
+/// One execution of `tribunal check`, as its flags describe it.
 pub struct CheckRequest {
     pub command: CheckCommand,
     /// The options of a search within the chosen bounds. The time limit is that of the whole check.
@@ -29,14 +31,15 @@ pub struct CheckRequest {
     pub shard: Option<Shard>,
     /// The time allowed for shortening the counterexample of a seed.
     pub shorten: Option<Time>,
+    /// The path for the HTML report.
     pub html: Option<PathBuf>,
     /// True if no flag restricts the check, and no seeded bug is turned on. Only then does a valid
     /// report say how many seeded bugs this check is known to find.
     pub is_default: bool,
 }
 
-/// One stage of a check. A check has some of these, always in this order. A stage runs only if the
-/// earlier ones have left the verdict open.
+/// One stage of a check. A check has some of these, always in this order. A stage is skipped
+/// once the verdict is decided, as by a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Simulates this number of seeds. Seeds find most bugs within a second, whereas a search may
@@ -55,8 +58,8 @@ pub enum Stage {
     /// The user's bounds may make some goals unreachable. `are_all_due` is then false, and a goal
     /// is required only if some search was wide enough for it.
     Goals { are_all_due: bool },
-    /// Only with `--for`, whose value is `until`. Simulates further seeds, until all seeds together
-    /// have taken half of that time.
+    /// Only with `--for`, whose value is `until`. Simulates further seeds, until the seeds of all
+    /// stages together have taken half of that time.
     MoreSeeds { until: Duration },
     /// Only with `--for`. Runs further generated searches, until the whole check has taken `until`.
     MoreSearches { until: Duration },
@@ -73,17 +76,20 @@ pub struct Shard {
     pub searches: Vec<String>,
 }
 
-/// The flags that a command needs to repeat the check, or one of its searches.
+/// The flags of the check, from which reports build a command line that repeats it, or one of its
+/// searches.
 #[derive(Clone)]
 pub struct CheckCommand {
     pub model: ModelChoice,
+    /// The value of `--seed-count`.
     pub seeds: Option<u64>,
     /// The flags that change how a search runs, such as its engine.
     pub search_flags: Vec<String>,
 }
 
 impl CheckRequest {
-    /// Returns the number of this shard, from 1, and the number of shards.
+    /// Returns the number of this shard, from 1, and the number of shards. A check without
+    /// `--shard` is part 1 of 1.
     pub fn part(&self) -> (usize, usize) {
         self.shard
             .as_ref()
@@ -104,7 +110,9 @@ impl CheckCommand {
     /// `search` is empty.
     pub fn line(&self, search: &str) -> String {
         let mut words = vec![self.model.command_line("check", search)];
-        if let Some(count) = self.seeds.filter(|_| search.is_empty()) {
+        // Only a whole check has seeds.
+        let is_whole_check = search.is_empty();
+        if is_whole_check && let Some(count) = self.seeds {
             words.push(format!("--seed-count {count}"));
         }
         words.extend(self.search_flags.iter().cloned());

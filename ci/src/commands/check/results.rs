@@ -1,5 +1,6 @@
-//! The results that the stages of a check collect. The stages are simulations and searches. Only
-//! [`super::verdict`] turns the results into a verdict.
+//! The results of `tribunal check`, while it runs. Its stages, which are searches and simulations,
+//! add to one `CheckResults` for as long as that `is_open`. Only [`super::verdict`] turns the
+//! results into a verdict.
 //!
 //! A check has the searches that the system *predefines*, and *generates* further ones with ever
 //! wider bounds. A *seed* stands for one random simulation, and *fails* if it violates a property.
@@ -28,7 +29,9 @@ pub struct CheckResults<'a> {
     pub is_all_generated: bool,
     /// The widest complete searches.
     pub frontier: Frontier,
+    /// Shows if no client ever sent a request, in which case the searches have proved little.
     pub requests: Requests,
+    /// The reasons for an unknown verdict that the generated searches have given.
     pub gaps: Gaps,
     /// The goals for which some generated search was wide enough, but which it missed. Another
     /// search or a seed must reach them, even if the user chose the bounds.
@@ -44,7 +47,9 @@ pub struct CheckResults<'a> {
     pub without_liveness: Vec<&'static str>,
     /// The predefined searches that check a single property.
     pub of_one_property: Vec<&'static str>,
+    /// The simulations and their results.
     pub seeds: CheckSeeds<'a>,
+    /// The totals of the generated searches, if any have run.
     pub generated: Option<GeneratedRun>,
     /// The command that repeats the search with the violation, or else the check.
     pub repeat: String,
@@ -68,6 +73,7 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// Returns whether the bounds allowed requests, but no client sent one.
     pub fn are_missing(&self) -> bool {
         self.are_allowed && !self.are_made
     }
@@ -93,13 +99,19 @@ impl CheckResults<'_> {
         self.generated.as_ref().map(|_| &self.frontier)
     }
 
-    /// Records a search that visited all its states. `judges_all` is true if it checked all
-    /// properties, and only then does it join the frontier.
+    /// Records a search that visited all its states. It joins the frontier only if it checked all
+    /// properties.
     ///
-    /// The search's bounds may allow events that never happen, such as writes without a leader. The
-    /// frontier must not claim these. So it gets `reached` instead, which has the events that
-    /// really happened on each of the longest paths, in the form of bounds.
-    pub fn add_complete(&mut self, search: CompleteSearch, reached: &[Bounds], judges_all: bool) {
+    /// The frontier must not claim events that the bounds allowed, but that never happened. Say
+    /// that the bounds allow a write and a crash, but no leader is elected, so no write happens.
+    /// The frontier should then say only "1 crash". So it gets `reached` instead of the bounds.
+    /// Each entry of that counts the events of one path, which no other path exceeds in all kinds.
+    pub fn add_complete(
+        &mut self,
+        search: CompleteSearch,
+        reached: &[Bounds],
+        checks_all_properties: bool,
+    ) {
         let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
         // `reached` is empty for a system that is not modelled as nodes with clients. It has no
         // events to count.
@@ -111,12 +123,10 @@ impl CheckResults<'_> {
         let why_no_writes = self.system.lacks(Limit::Operations);
         let has_clients = why_no_writes.is_none();
         let is_worth_naming = |path: &&Bounds| !has_clients || has_any_event(path);
-        for &bounds in reached
-            .iter()
-            .filter(|_| judges_all)
-            .filter(is_worth_naming)
-        {
-            self.frontier.add(CompleteSearch { bounds, ..search });
+        if checks_all_properties {
+            for &bounds in reached.iter().filter(is_worth_naming) {
+                self.frontier.add(CompleteSearch { bounds, ..search });
+            }
         }
     }
 
@@ -136,6 +146,7 @@ impl CheckResults<'_> {
         // Drop a failed seed that violated the same property, because the search's path is shorter.
         self.seeds.defer_to(&report);
         self.report = report;
+        // `report` is now that of one search, and does not merge the generated ones any more.
         self.is_all_generated = false;
         self.repeat = repeat;
         self.goes_on = false;
@@ -178,9 +189,9 @@ impl CheckResults<'_> {
     /// that the seed's violation is still reported.
     pub fn tolerate_error_after_failed_seed(
         &mut self,
-        further_work: anyhow::Result<()>,
+        stage_result: anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        match further_work {
+        match stage_result {
             Err(error) if self.seeds.failed().is_some() => {
                 self.notes
                     .push(format!("the searches ended with an error: {error}"));
@@ -195,7 +206,8 @@ impl CheckResults<'_> {
         self.goes_on && !self.seeds.has_ended()
     }
 
-    /// Returns whether a limit ended a search before any violation was found.
+    /// Returns whether the check is worth continuing later: a limit ended a search before any
+    /// violation was found.
     pub fn can_resume(&self) -> bool {
         self.report.is_cut_short && self.verdict() != Verdict::Invalid
     }

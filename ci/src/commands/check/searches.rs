@@ -8,6 +8,13 @@
 //! - at Ctrl-C;
 //! - after a few seconds, if an earlier simulation has already found a violation.
 //!
+//! Two limits on states can cut a single search short, which makes its verdict unknown:
+//!
+//! | limit | applies to | purpose |
+//! |---|---|---|
+//! | `growth_limit` | each search | *abandons* a search that has grown far beyond its usual size |
+//! | `shared_states_left` | all searches together | ends them soon after a simulation's violation |
+//!
 //! With `--bug`, one more step may follow. `tribunal list bugs` says which property a seeded bug
 //! violates, its *listed property*. A search stops at its first violation, which is often of
 //! another property. The searches then briefly look for a violation of the listed property too.
@@ -41,7 +48,7 @@ const GROWTH_MAX: u64 = 10;
 
 /// The multiple that applies once a search has been abandoned. The others will grow too, and the
 /// check can no longer be valid.
-const GROWTH_MAX_AFTER_GIVING_UP: u64 = 2;
+const GROWTH_MAX_AFTER_ABANDONING: u64 = 2;
 
 /// No search is abandoned below this number of states, which take a few seconds.
 const STATES_ALLOWED_MIN: u64 = 500_000;
@@ -77,8 +84,8 @@ pub struct SearchResults {
     pub report: Report,
     /// The name of the search that refuted the system; empty if none did.
     pub refuting: &'static str,
-    /// True if a search was abandoned for its size, and no earlier search was already unknown for
-    /// another reason. The caller then goes on with the later stages, despite the unknown verdict.
+    /// True if the first unknown verdict was that of an abandoned search. The caller then goes on
+    /// with the later stages, which it would not do if time or memory had run out.
     pub has_overgrown: bool,
     /// The things that the searches left out, apart from the states beyond their bounds.
     pub omissions: Omissions,
@@ -103,10 +110,12 @@ struct Searches<'a> {
     line: ProgressLine,
     /// The usual sizes and times of the searches, for their limits and for the progress line.
     eta: EtaCache,
+    /// The reports so far, each with the name of its search.
     reports: Vec<(&'static str, Report)>,
     /// The number of states of the searches so far. `time` is their total time.
     states: u64,
     time: Duration,
+    /// The multiple of its usual size at which the next search is abandoned.
     growth_max: u64,
     has_overgrown: bool,
     omissions: Omissions,
@@ -151,10 +160,10 @@ impl Searches<'_> {
         let mut unfit_prefix = None;
 
         for (index, profile) in profiles.iter().enumerate() {
-            let time = self.time_left();
+            let timeout = self.time_left();
             let search_options = CheckOptions {
                 checkpoint: folder.map(|folder| checkpoint_path(folder, profile)),
-                timeout: time,
+                timeout,
                 ..profile_options(profile, options)
             };
             let report = match self.search(index, &search_options) {
@@ -169,7 +178,8 @@ impl Searches<'_> {
 
             // If Ctrl-C came too late to cut this search short, go on. It will cut the next one.
             let is_interrupted = report.is_cut_short && self.interrupt.is_set();
-            let is_last = is_interrupted || self.is_refuted(&report) || self.states_left() == 0;
+            let is_last =
+                is_interrupted || self.is_refuted(&report) || self.shared_states_left() == 0;
 
             // With `--property`, the user wants only that property.
             let listed = listed_property(system, &report)
@@ -180,7 +190,7 @@ impl Searches<'_> {
             self.reports.push((profile.name, report));
 
             if let Some(property) = listed {
-                self.search_listed_property(index, property, time);
+                self.search_listed_property(index, property, timeout);
             }
             if is_last {
                 break;
@@ -206,8 +216,8 @@ impl Searches<'_> {
     fn announce_violation(&mut self, index: usize, report: &Report, listed: &str) {
         let first = report.violated().next();
         let named = first.map(|it| (it.name, it.why.as_deref().unwrap_or_default()));
-        let repeat = self.plan.commands[index].clone();
-        self.plan.findings.keep_violation(named, repeat);
+        let command = self.plan.commands[index].clone();
+        self.plan.findings.keep_violation(named, command);
 
         self.line.finish();
         let violated = joined(report.violated().map(|property| property.name), ", ");
@@ -215,14 +225,9 @@ impl Searches<'_> {
     }
 
     /// Looks for a violation of one property, in the searches from `first` on.
-    fn search_listed_property(
-        &mut self,
-        first: usize,
-        property: &str,
-        time_left: Option<Duration>,
-    ) {
+    fn search_listed_property(&mut self, first: usize, property: &str, timeout: Option<Duration>) {
         let began = Instant::now();
-        let limit = time_left.map_or(LISTED_PROPERTY_TIME_MAX, |time| {
+        let limit = timeout.map_or(LISTED_PROPERTY_TIME_MAX, |time| {
             time.min(LISTED_PROPERTY_TIME_MAX)
         });
 
@@ -247,8 +252,8 @@ impl Searches<'_> {
 
     /// Runs the search with this index, and shows its progress.
     fn search(&mut self, index: usize, options: &CheckOptions) -> Result<Report, CheckError> {
-        // Two limits apply: one on this search, and one on all searches together.
-        let (states_allowed, states_left) = (self.states_allowed(index), self.states_left());
+        let (growth_limit, shared_states_left) =
+            (self.growth_limit(index), self.shared_states_left());
         let system = self.plan.system;
         let mut extras = SearchExtras::default();
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
@@ -257,12 +262,13 @@ impl Searches<'_> {
             // A violation was found, and the search for a shorter path to it may take long. Record
             // it first, so that the watchdog can report it if it has to end the check.
             if progress.phase == Phase::Shortening {
-                let repeat = self.plan.commands[index].clone();
-                self.plan.findings.keep_violation(None, repeat);
+                let command = self.plan.commands[index].clone();
+                // The violated property is not known here.
+                self.plan.findings.keep_violation(None, command);
             }
             self.show_progress(index, &progress);
-            let is_spent = progress.states_unique > states_allowed.min(states_left);
-            if is_spent && progress.phase == Phase::Exploring {
+            let is_over_limit = progress.states_unique > growth_limit.min(shared_states_left);
+            if is_over_limit && progress.phase == Phase::Exploring {
                 return ControlFlow::Break(());
             }
             self.interrupt.flow()
@@ -283,23 +289,23 @@ impl Searches<'_> {
                 reached: outcome.reached,
                 judges_all: self.plan.profiles[index].property.is_none(),
             });
-        } else if report.states_unique > states_allowed {
-            self.give_up(index, &mut report);
-        } else if report.states_unique > states_left {
+        } else if report.states_unique > growth_limit {
+            self.mark_abandoned(index, &mut report);
+        } else if report.states_unique > shared_states_left {
             report.verdict =
                 Verdict::Unknown("ended early, after the first simulations".to_owned());
         }
         Ok(report)
     }
 
-    fn states_left(&self) -> u64 {
+    fn shared_states_left(&self) -> u64 {
         let all = self.plan.states_max.unwrap_or(u64::MAX);
         all.saturating_sub(self.states)
     }
 
     /// Returns the number of states at which this search is abandoned. Only a search of known size
     /// has a limit.
-    fn states_allowed(&self, index: usize) -> u64 {
+    fn growth_limit(&self, index: usize) -> u64 {
         let (system, profile) = (self.plan.system.name(), self.plan.profiles[index].name);
         // The usual sizes of the built-in systems' searches ship with the program.
         match self.eta.shipped_states(system, profile) {
@@ -308,7 +314,8 @@ impl Searches<'_> {
         }
     }
 
-    fn give_up(&mut self, index: usize, report: &mut Report) {
+    /// Gives an abandoned search its verdict, and lowers the limit for the later ones.
+    fn mark_abandoned(&mut self, index: usize, report: &mut Report) {
         let command = &self.plan.commands[index];
         report.verdict = Verdict::Unknown(format!(
             "it grew far beyond its usual size; `{command}` runs it without a limit"
@@ -317,7 +324,7 @@ impl Searches<'_> {
         let is_unknown =
             |(_, earlier): &(_, Report)| matches!(earlier.verdict, Verdict::Unknown(_));
         self.has_overgrown |= !self.reports.iter().any(is_unknown);
-        self.growth_max = GROWTH_MAX_AFTER_GIVING_UP;
+        self.growth_max = GROWTH_MAX_AFTER_ABANDONING;
     }
 
     fn time_left(&self) -> Option<Duration> {
@@ -369,6 +376,7 @@ impl Searches<'_> {
         }
     }
 
+    /// Merges the reports. `unfit_prefix` is reported only if the verdict is not invalid anyway.
     fn finish(mut self, unfit_prefix: Option<UnfitPrefix>) -> anyhow::Result<SearchResults> {
         self.line.finish();
         if let Some((_, why)) = &unfit_prefix

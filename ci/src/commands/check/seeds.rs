@@ -1,9 +1,11 @@
 //! The random simulations of a check. The code calls each a *seed*, and runs them in batches. A
 //! `SeedRun` is the result of one batch.
 //!
-//! A first batch comes before the searches, because seeds find most bugs within a second, whereas a
-//! search may take a minute. A larger one comes after them. These seeds count up from 1, so that
-//! all hosts give the same verdict. With `--for TIME`, a last batch runs until its time is up.
+//! 1. `run_first` comes before the searches, because seeds find most bugs within a second, whereas
+//!    a search may take a minute.
+//! 2. `run_last` comes after them, with a larger batch. The seeds of both count up from 1, so that
+//!    all hosts give the same verdict.
+//! 3. `run_until` adds further seeds for `--for TIME`, until their time is up.
 //!
 //! A simulation cannot obey the user's bounds or `--property`, so a check with such flags has none.
 
@@ -55,6 +57,7 @@ impl<'a> CheckSeeds<'a> {
         }
     }
 
+    /// Runs `count` seeds, in a small part of the check's time limit.
     pub fn run_first(&mut self, count: u64) -> anyhow::Result<()> {
         let limit = self.request.options.timeout;
         if let Some(seeds) = self.take_next(count) {
@@ -77,9 +80,16 @@ impl<'a> CheckSeeds<'a> {
         Ok(())
     }
 
-    /// Runs more seeds until all seeds of the check have taken `share`, but for at most `left`.
-    pub fn run_until(&mut self, share: Duration, left: Duration) -> anyhow::Result<()> {
-        let limit = share.saturating_sub(self.time()).min(left);
+    /// Runs more seeds until all seeds of the check together have taken `time_for_all_seeds`, but
+    /// for at most `time_left`.
+    pub fn run_until(
+        &mut self,
+        time_for_all_seeds: Duration,
+        time_left: Duration,
+    ) -> anyhow::Result<()> {
+        let limit = time_for_all_seeds
+            .saturating_sub(self.time())
+            .min(time_left);
         self.next += self.request.options.salt % SALTS * SEEDS_OF_A_SALT;
         if let Some(seeds) = self.take_next(ENDLESS_SEEDS).filter(|_| !limit.is_zero()) {
             self.run(seeds, Some(limit), "with --for")?;
@@ -103,7 +113,8 @@ impl<'a> CheckSeeds<'a> {
         (first < end).then_some(Seeds { first, last })
     }
 
-    /// Runs these seeds for at most `limit`, and returns those that did not run.
+    /// Runs these seeds for at most `limit`, and returns those that did not run. `stage` names the
+    /// batch for the user.
     fn run(
         &mut self,
         seeds: Seeds,

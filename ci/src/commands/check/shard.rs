@@ -68,9 +68,9 @@ impl<'a> Part<'a> {
         final_result(self.begun, self.command, results).save(out)?;
 
         let seeds = &results.seeds;
-        let is_cut =
+        let is_cut_short =
             results.report.is_cut_short || seeds.is_interrupted() || seeds.unfinished().is_some();
-        if !is_cut || results.verdict() == Verdict::Invalid {
+        if !is_cut_short || results.verdict() == Verdict::Invalid {
             let removed = std::fs::remove_file(&self.journal_file);
             removed.map_err(|error| write_error(&self.journal_file, &error))?;
         }
@@ -88,7 +88,7 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
     let arguments = command.strip_prefix(&program::name()).unwrap_or(&command);
     // `merge` joins only parts that have the same arguments, and the same digest of this list.
     let all_searches = shard.searches.join("\n");
-    let place = (shard.number, shard.count);
+    let number_and_count = (shard.number, shard.count);
     let mut part = ShardResult {
         is_complete: false,
         // The number of rows that `merge` expects from all parts together.
@@ -96,15 +96,16 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
         ..ShardResult::new(
             arguments.trim().to_owned(),
             all_searches,
-            Some(place),
+            Some(number_and_count),
             Summary::default(),
         )
     };
 
     if let Some(earlier) = part.read_earlier(&shard.out)? {
-        // The closure names the earlier rows that are copied into the new table, and so need not be
-        // kept separately. A check copies none: it resumes from the journal, and writes new rows.
-        part.keep_violations_of(earlier, |_| false);
+        // A check takes over no earlier row: it resumes from the journal, and writes all rows
+        // again.
+        let is_taken_over = |_: &ResultRow| false;
+        part.keep_violations_of(earlier, is_taken_over);
     }
     if let Some(note) = part.describe_earlier_violations(&shard.out) {
         eprintln!("note: {note}");
@@ -112,7 +113,11 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
     Ok(part)
 }
 
-/// Completes the part's result with a row for each search, and for the seeds if they failed.
+/// Completes the part's result. Its table gets these rows:
+///
+/// 1. One for each predefined search that ran.
+/// 2. One for the check's verdict, if that is not valid and no other row shows it.
+/// 3. One for the seeds, if one of them failed.
 fn final_result(
     part: ShardResult,
     command: &CheckCommand,
@@ -159,11 +164,11 @@ fn final_result(
         // Name the row after the generated searches if they found a violation, hit a limit or left
         // a property undecided. The other reasons for an unknown verdict mostly concern the seeds:
         // they were interrupted, ran out of time, or had a history that was too hard to check.
-        let is_of_seeds = verdict != Verdict::Invalid
+        let are_seeds_to_blame = verdict != Verdict::Invalid
             && results.gaps.limit.is_none()
             && results.gaps.undecided.is_none();
         let row = ResultRow {
-            name: if is_of_seeds {
+            name: if are_seeds_to_blame {
                 SEEDS
             } else {
                 "generated searches"

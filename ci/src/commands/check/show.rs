@@ -1,8 +1,22 @@
 //! The output of `tribunal check`, as JSON and as text. `simulate` shares some of the helpers.
 //!
 //! A check runs the searches that the system predefines (*profiles*), generates further searches
-//! with ever wider bounds, and runs batches of random simulations (*seeds*). The text has a title,
-//! the figures of the searches, any counterexamples, and last the verdict.
+//! with ever wider bounds, and runs batches of random simulations. A simulation is called a *seed*,
+//! after the number that determines it. `CheckResults` has the results of all these.
+//!
+//! The file has `to_json` with its helpers first, and then `to_text`. The text has these parts:
+//!
+//! | part | from |
+//! |---|---|
+//! | the title, as in `raft: nodes 3, crashes 1` | `title`, `bounds_text` |
+//! | a summary, or with full detail, tables of searches, properties and figures | the module `summary`; `profile_rows`, `all_tables` |
+//! | the counterexamples | `path_text`, `failed_seed_text` |
+//! | the notes | `notes` |
+//! | the verdict, as in `valid in every state of 3 nodes with at most 1 crash` | `footer`, `scope_text`, `every_state_text` |
+//! | the caveats of a valid verdict | `assumed`, `not_covered` |
+//!
+//! A report keeps the bounds of a search as pairs of a name and a number. These include the number
+//! of nodes, a `Limit` for each kind of event, and the system's settings.
 
 use std::time::Duration;
 
@@ -36,7 +50,10 @@ use crate::commands::simulate::show::SimulateJson;
 pub struct CheckJson {
     system: &'static str,
     bug: Option<&'static str>,
+    /// The value of `--host`, which says whether a disk write is instant or takes a step of its
+    /// own.
     host: &'static str,
+    /// The name of the prefix.
     from: Option<&'static str>,
     engine: &'static str,
     /// The value of `--salt`, which varies the fingerprints of states.
@@ -70,6 +87,7 @@ pub struct CheckJson {
     frontier: Option<Vec<Value>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
+    /// The command that repeats the check, or the seed that failed.
     repeat: String,
     /// The total number of seeds that ran.
     seeds_run: u64,
@@ -94,13 +112,14 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         ..
     } = results;
     let (shown_batch, failed_batch) = (seeds.main_run(), seeds.failed());
-    let of_seed = failed_batch
+    let violated_by_seed: Vec<&PropertyReport> = failed_batch
         .iter()
-        .flat_map(|batch| &batch.report.properties);
-    let violated_by_seed = of_seed.filter(|property| property.result == PropertyResult::Violated);
-    let violated_by_seed: Vec<&PropertyReport> = violated_by_seed.collect();
-    let is_other = |one: &&PropertyReport| violated_by_seed.iter().all(|it| it.name != one.name);
-    let of_searches = report.properties.iter().filter(is_other);
+        .flat_map(|batch| &batch.report.properties)
+        .filter(|property| property.result == PropertyResult::Violated)
+        .collect();
+    let is_unlisted =
+        |property: &&PropertyReport| violated_by_seed.iter().all(|it| it.name != property.name);
+    let of_searches = report.properties.iter().filter(is_unlisted);
     // List the seed's violation first: HTML pages and replays take the first violation, with the
     // conditions of the seed.
     let properties = violated_by_seed.iter().copied().chain(of_searches);
@@ -232,8 +251,6 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
         "kind": property.kind.word(),
         "result": property.result.word(),
     });
-    // For an undecided property, `why` describes the state in which it stayed undecided, with a
-    // line for each node.
     if property.result == PropertyResult::Violated {
         object["why"] = json!(property.why);
         // A path that begins with a prefix is not known to be the shortest.
@@ -244,6 +261,8 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
         object["path"] = json!(property.path);
         object["script"] = json!(property.script);
     } else if let (PropertyResult::Unknown, Some(nodes)) = (property.result, &property.why) {
+        // Here, `why` describes the state in which the property stayed undecided, with a line for
+        // each node.
         object["undecided_in"] = json!(Vec::from_iter(nodes.lines()));
     }
     object
@@ -352,20 +371,22 @@ fn all_tables(report: &Report) -> String {
 fn scope_text(results: &CheckResults<'_>) -> String {
     let report = &results.report;
     let states = with_commas(covered::state_count(results));
-    // `whole` counts the generated searches that visited all their states.
-    let generated = results.generated.as_ref().map_or(0, |run| run.whole);
-    match report.profiles.len() as u64 + generated {
+    let complete_generated = results.generated.as_ref().map_or(0, |run| run.whole);
+    match report.profiles.len() as u64 + complete_generated {
         0 | 1 => {
             let own = own_bound_text(results, &report.bounds).unwrap_or_default();
-            describe_bounds(&report.bounds, report.from, report.settings) + &own
+            every_state_text(&report.bounds, report.from, report.settings) + &own
         }
         count => format!("all {states} states of {} searches", with_commas(count)),
     }
 }
 
-/// Names the system's own bound, such as its number of rounds, if that kept a search from further
-/// states. Such a bound is a setting. Lists of bounds omit a setting that has its default value, so
-/// it is named here only in that case.
+/// Returns an addition to a list of bounds, such as `, rounds 2`.
+///
+/// A system may bound its searches with a setting of its own, such as its number of rounds. If that
+/// kept a search from further states, the user must see it. But lists of bounds leave out each
+/// setting that has its default value. This function supplies it in that case, and otherwise
+/// returns `None`.
 pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)]) -> Option<String> {
     let name = results.omissions.own_bound?;
     let setting = results
@@ -380,34 +401,36 @@ pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)])
 }
 
 /// Describes the bounds of a search in words, as in "every state of 3 nodes with at most 1 crash".
-fn describe_bounds(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
-    let of = |name: &str| bounds.iter().find(|(known, _)| *known == name);
+fn every_state_text(bounds: &[(&str, u64)], from: Option<&str>, settings: &[Setting]) -> String {
+    let bound_named = |name: &str| bounds.iter().find(|(known, _)| *known == name);
     let counted = |count: u64, one: &str, many: &str| match count {
         1 => format!("1 {one}"),
         count => format!("{count} {many}"),
     };
-    let nodes = of("nodes").map_or("the model".to_owned(), |(_, count)| {
+    let nodes = bound_named("nodes").map_or("the model".to_owned(), |(_, count)| {
         counted(*count, "node", "nodes")
     });
-    let is_unlimited = |limit: Limit| of(limit.name()).is_some_and(is_any);
-    let some = Limit::ALL.into_iter().filter_map(|limit| {
-        let (_, count) = of(limit.name()).filter(|(_, count)| *count > 0)?;
+
+    let is_unlimited = |limit: Limit| bound_named(limit.name()).is_some_and(is_any);
+    let limited_events = Limit::ALL.into_iter().filter_map(|limit| {
+        let (_, count) = bound_named(limit.name()).filter(|(_, count)| *count > 0)?;
         let (one, many) = limit_nouns(limit);
         (!is_unlimited(limit)).then(|| counted(*count, one, many))
     });
-    let some: Vec<String> = some.collect();
+    let limited_events: Vec<String> = limited_events.collect();
     let mut text = format!("every state of {nodes}");
-    if !some.is_empty() {
-        text += &format!(" with at most {}", some.join(", "));
+    if !limited_events.is_empty() {
+        text += &format!(" with at most {}", limited_events.join(", "));
     }
     for limit in Limit::ALL.into_iter().filter(|it| is_unlimited(*it)) {
         text += &format!(", any number of {limit}");
     }
-    let chosen = settings.iter().filter_map(|setting| {
-        let (name, value) = of(setting.name)?;
+
+    let changed_settings = settings.iter().filter_map(|setting| {
+        let (name, value) = bound_named(setting.name)?;
         (*value != u64::from(setting.default)).then(|| format!("{name} {value}"))
     });
-    text.extend(chosen.map(|chosen| format!(", {chosen}")));
+    text.extend(changed_settings.map(|setting| format!(", {setting}")));
     text.extend(from.map(|from| format!(", from {from}")));
     text
 }
@@ -482,7 +505,8 @@ fn title(results: &CheckResults<'_>) -> String {
     format!("{title}: {bounds}")
 }
 
-/// The bounds of a search, without limits of 0 and settings with their default.
+/// Lists the bounds of a search by their names, as in `nodes 3, crashes 1`. Leaves out limits of 0,
+/// and settings that have their default value.
 pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> String {
     let is_chosen = |(name, value): &&(&str, u64)| {
         let setting = settings.iter().find(|setting| setting.name == *name);
@@ -498,10 +522,11 @@ pub(crate) fn bounds_text(bounds: &[(&str, u64)], settings: &[Setting]) -> Strin
 
 /// Returns whether a bound allows any number of its event.
 fn is_any(&(name, value): &(&str, u64)) -> bool {
-    let is_it = |limit: &Limit| limit.name() == name && limit.may_be_any();
-    value == u64::from(ANY) && Limit::ALL.iter().any(is_it)
+    let may_be_any = |limit: &Limit| limit.name() == name && limit.may_be_any();
+    value == u64::from(ANY) && Limit::ALL.iter().any(may_be_any)
 }
 
+/// Returns a table with a row for each predefined search.
 fn profile_rows(report: &Report) -> Builder {
     let mut rows = Builder::new();
     for profile in &report.profiles {
@@ -536,27 +561,30 @@ pub(crate) enum CountedIn {
 
 /// Returns a table with the result of each property.
 pub(crate) fn property_rows(properties: &[PropertyReport], counted_in: CountedIn) -> Builder {
-    let reached_in = match counted_in {
+    let unit = match counted_in {
         CountedIn::States => "states",
         CountedIn::Seeds => "seeds",
     };
     let mut rows = Builder::new();
     for property in properties {
         let detail = match (property.kind, property.count) {
-            // Goals about steps can be reached several times in one state.
+            // Say "times", not "states": a goal about steps can be reached several times in one
+            // state.
             (PropertyKind::Sometimes, Some(count)) if counted_in == CountedIn::States => {
-                let missed = property.result == PropertyResult::NotReached && count > 0;
-                let note = missed.then_some(", but not in every search");
+                // Some goals must be reached in every search whose bounds allow it.
+                let is_missed_somewhere =
+                    property.result == PropertyResult::NotReached && count > 0;
+                let note = is_missed_somewhere.then_some(", but not in every search");
                 times(count) + note.unwrap_or_default()
             }
             (PropertyKind::Sometimes, Some(1)) => "in 1 seed".to_owned(),
             (PropertyKind::Sometimes, Some(count)) => {
-                format!("in {} {reached_in}", with_commas(count))
+                format!("in {} {unit}", with_commas(count))
             }
-            // Only a liveness property has a count: that of the states from which recovery was
-            // checked.
+            // Apart from goals, only a liveness property has a count: the number of states or seeds
+            // from which the cluster's recovery was checked.
             (PropertyKind::Always, Some(count)) if property.result != PropertyResult::Violated => {
-                format!("from {} {reached_in}", with_commas(count))
+                format!("from {} {unit}", with_commas(count))
             }
             _ => property.why.clone().unwrap_or_default(),
         };

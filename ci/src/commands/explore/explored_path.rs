@@ -4,6 +4,13 @@
 //! The page in the browser shows a state of the model, and the steps that are possible in it. The
 //! user picks one after the other. A path is a list of indices, such as `0.7.3`. Each index picks
 //! one of the steps that are possible in a state.
+//!
+//! `go_to` and `follow` change the path, and `view` returns the data for the page. The path can
+//! also leave the page: as a `check` command that covers it, as a `script` for real processes, or
+//! as a `document` that can be loaded again.
+//!
+//! A step may *spend* an event, such as a crash, of which the bounds allow only so many. A search
+//! needs such limits in order to end, but a person does not. So `events_left` applies only some.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,18 +39,21 @@ const UNLIMITED: [Limit; 6] = {
     [Elections, Timers, Crashes, Duplicates, Ticks, Breaks]
 };
 
+/// The name for which `command_line` adds no `--profile` to the model's own flags.
+const NO_PROFILE: &str = "";
+
 /// A model, and the steps that have been taken in it.
 pub struct ExploredPath {
     pub system: Box<dyn System>,
     pub exploration: Exploration,
     pub model: ModelChoice,
     options: CheckOptions,
-    /// The limits that a flag has set.
+    /// The limits that the user has set with flags, such as `--crashes 1`.
     pub given: Vec<Limit>,
     /// The simulation in which the path was found, if any.
     pub seed: Option<SimulatedSeed>,
-    /// True once a liveness property took too long to decide in some state. From then on,
-    /// properties are checked only in the last state of the path.
+    /// True once a liveness property took too long to decide in some state. Every further step
+    /// could take as long, so properties are then checked only in the last state of the path.
     was_undecided: bool,
     /// The indices of the prefix's steps.
     prefix: Vec<usize>,
@@ -68,7 +78,7 @@ impl ExploredPath {
         ExploredPath::with(model, None, Reductions::ALL)
     }
 
-    /// Like `new`, for a path that was found in a seed, or with other reductions.
+    /// Like `new`, for a path that a simulation has found, or with other reductions.
     pub fn with(
         model: ModelChoice,
         seed: Option<SimulatedSeed>,
@@ -107,6 +117,7 @@ impl ExploredPath {
         joined(self.indices(), ".")
     }
 
+    /// Returns the last state of the path.
     pub fn end(&self) -> Arc<dyn ExploredState> {
         let last = self.steps.last();
         Arc::clone(last.map_or(&self.exploration.start, |it| &it.after))
@@ -121,9 +132,9 @@ impl ExploredPath {
     /// Replaces the path. Steps that the new path shares with the old one are not taken again.
     pub fn go_to(&mut self, path: &str) -> anyhow::Result<()> {
         let words: Vec<&str> = path.split_terminator('.').collect();
-        let same = self.indices().into_iter().zip(&words);
-        let same = same.take_while(|(index, word)| word.parse() == Ok(*index));
-        self.steps.truncate(same.count());
+        let old_and_new = self.indices().into_iter().zip(&words);
+        let shared = old_and_new.take_while(|(index, word)| word.parse() == Ok(*index));
+        self.steps.truncate(shared.count());
         for word in &words[self.steps.len()..] {
             let take = |index| Some((index, self.end().take(index)?));
             let Some((index, (step, state))) = word.parse().ok().and_then(take) else {
@@ -161,14 +172,15 @@ impl ExploredPath {
         });
     }
 
-    /// Appends the steps with these descriptions. If several possible steps match, prefers the one
-    /// with the same changes.
+    /// Appends steps that are given by their descriptions, as in a counterexample. Several possible
+    /// steps may have the same `action`. Then prefers one that also makes the same `changes`.
     pub fn follow(&mut self, steps: &[PathStep]) -> anyhow::Result<()> {
         for wanted in steps {
             let end = self.end();
             let fitting = end.actions().into_iter().enumerate();
             let fitting = fitting.filter(|(_, action)| *action == wanted.action);
             let taken = fitting.filter_map(|(index, _)| Some((index, end.take(index)?)));
+            // `false` sorts first, so this finds a step with equal changes if there is one.
             let best = taken.min_by_key(|(_, (step, _))| step.changes != wanted.changes);
             let (index, (step, state)) =
                 best.with_context(|| format!("repeat the step `{}`", wanted.action))?;
@@ -177,8 +189,8 @@ impl ExploredPath {
         Ok(())
     }
 
-    /// Returns the steps that count against the bounds: those after the prefix, or all if the path
-    /// has left the prefix.
+    /// Returns the steps that count against the bounds: those after the prefix, or all if the user
+    /// has gone back into the prefix, so that the path does not begin with all of it.
     fn counted_steps(&self) -> impl Iterator<Item = &ExploredStep> {
         let skipped = self.has_prefix().then_some(self.prefix.len());
         self.all_steps().into_iter().skip(skipped.unwrap_or(0))
@@ -195,20 +207,24 @@ impl ExploredPath {
         spending.count().try_into().unwrap_or(u8::MAX)
     }
 
-    /// Returns the number of further events that a limit allows, or `None` if it does not restrict
-    /// the user's steps.
+    /// Returns the number of further events that a limit allows, or `None` if the user may spend
+    /// any number. The first case that applies decides:
+    ///
+    /// 1. A limit that the user has set with a flag applies.
+    /// 2. The events in `UNLIMITED` are free.
+    /// 3. If the path comes from a simulation, every kind of event that it allowed is free. A
+    ///    simulation does not count events, so the bound is only a default for searches.
+    /// 4. Any other limit applies.
     fn events_left(&self, limit: Limit) -> Option<u8> {
         let most = self.options.bounds.get(limit);
-        let is_simulated = self.seed.is_some() && most > 0;
-        // Two kinds of event are free: those that every system must tolerate, and those that the
-        // path's simulation allowed. A simulation has no limits, so `most` is then only a default
-        // for searches. But a limit that the user has set with a flag always applies.
-        let is_free = UNLIMITED.contains(&limit) || is_simulated;
+        let is_allowed_by_simulation = self.seed.is_some() && most > 0;
+        let is_free = UNLIMITED.contains(&limit) || is_allowed_by_simulation;
         let applies = self.given.contains(&limit) || !is_free;
         applies.then(|| most.saturating_sub(self.events_spent(limit)))
     }
 
-    /// Returns the bounds for a search from the end of the path.
+    /// Returns the bounds for a search from the end of the path: the rest of each limit that
+    /// applies, and the whole bound of each free event.
     pub fn budget(&self) -> Bounds {
         let budget = |limit| {
             self.events_left(limit)
@@ -227,10 +243,11 @@ impl ExploredPath {
         if let Some(seed) = &self.seed {
             return seed.explore.clone();
         }
-        // The empty name adds no `--profile` to the model's own flags.
-        self.model.command_line("explore", "")
+        self.model.command_line("explore", NO_PROFILE)
     }
 
+    /// Returns the value of `--prefix` for this path: the name of its prefix, or `START` if the
+    /// path does not begin with one.
     fn start_name(&self) -> &str {
         let from = self.options.from.as_deref();
         from.filter(|_| self.has_prefix()).unwrap_or(START)
@@ -262,7 +279,7 @@ impl ExploredPath {
             property: self.options.property.clone(),
             ..self.model.clone()
         };
-        model.command_line("check", "")
+        model.command_line("check", NO_PROFILE)
     }
 
     /// Returns the path as a script for real processes. A model without a cluster has none.
@@ -327,8 +344,9 @@ impl ExploredPath {
             }
         }
 
-        // The page suggests raising the limits in `exhausted` to get more steps. Always suggest
-        // more writes and reads, if the system has them.
+        // The page suggests raising the limits in `exhausted` to get more steps. Add the limits on
+        // writes and reads in any case, if the system has such requests. Only the model of a
+        // cluster has clients, and only such a model has a `script`.
         let is_cluster = self.exploration.script.is_some();
         let can_happen = |it: &Limit| is_cluster && self.system.lacks(*it).is_none();
         let requests = [Limit::Operations, Limit::Reads].into_iter();

@@ -5,7 +5,8 @@
 //!
 //! 1. choose the path, since a file has one for each violated property;
 //! 2. rebuild the model in which it was found, with the same bug and bounds;
-//! 3. take the steps with these words again, and see that the violation still shows.
+//! 3. take the steps with these words again. If that fails, or does not show the violation, try
+//!    again with a model that checks only the violated property.
 //!
 //! A saved path usually also has a *script*: the same steps as inputs for real processes. The
 //! script is needed here only because it holds the bounds and the number of steps.
@@ -31,8 +32,9 @@ use crate::commands::check::{BoundArgs, ModelChoice};
 pub struct SimulatedSeed {
     /// The field `failing` of the simulation's JSON result.
     pub failing: Json,
-    /// The command that simulates the seed. `explore` is the command that explores its path.
+    /// The command that simulates the seed again.
     pub simulate: String,
+    /// The command that explores its path.
     pub explore: String,
     /// A note on the violation, if the simulation found it after the end of the path.
     pub note: Option<String>,
@@ -44,15 +46,17 @@ pub struct SimulatedSeed {
 /// path that violates `property`, or else the first.
 pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
     let (saved, _) = path_page::read(file)?;
-    let (system, paths) = (tribunal_catalog::model(&saved.system)?, saved.paths(file)?);
+    let system = tribunal_catalog::model(&saved.system)?;
+    // Each has the name of a property, and the path that violates it.
+    let violations = saved.paths(file)?;
     let mut explore_command = format!("{} explore {}", program::name(), shell_path(file));
     explore_command.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
 
-    let wanted = property.unwrap_or(&paths[0].name);
+    let wanted = property.unwrap_or(&violations[0].name);
     let violation = *lookup::find(
         NameKind::Other("violation in the file"),
         wanted,
-        &paths,
+        &violations,
         |it| &it.name,
     )?;
     let script = violation.script();
@@ -81,10 +85,11 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         bounds = with_finite_limits(bounds, &*system);
     }
     let is_from_search = simulation.is_none();
-    let mut model = model_of(&saved, &*system, &bounds, is_from_search, paths.len());
+    let mut model = model_of(&saved, &*system, &bounds, is_from_search, violations.len());
 
-    // Accept the rebuilt path if it shows its violation. Some paths cannot be expected to:
-    // `explore` also saves paths without a violation, and the final phase is not repeated here.
+    // The rebuilt path should show the violation again, except in two cases. A path that `explore`
+    // has saved may have no violation, and so no `why`. And a violation in a simulation's final
+    // phase cannot show, because that phase is not repeated here.
     let expects_violation = violation.why.is_some() && final_phase.is_empty();
     let shows_violation =
         |path: &ExploredPath| path.violations().any(|it| it.property == violation.name);
@@ -106,7 +111,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
     follow(&model, simulation.as_ref(), steps)?.ok_or_else(|| saved.other_version())
 }
 
-/// Returns the simulation that found the saved path, or `None` if no simulation did.
+/// Returns the simulation that found the saved path, or `None` if no simulation did. The file has
+/// only the workload's name, so its operations are generated again from the seed.
 fn simulation_of(
     saved: &SavedPaths,
     bounds: &Bounds,
@@ -155,9 +161,10 @@ fn model_of(
     is_from_search: bool,
     path_count: usize,
 ) -> ModelChoice {
-    // The file's prefix (`from`) and its kind of disk writes (`host`) describe the last search of a
-    // check. So they do not apply to a simulation, and with several paths the prefix may be that of
-    // another path.
+    // The file names one prefix (`from`) and one way to model disk writes (`host`): those of the
+    // last search of a check. Neither applies to a simulation. If the file has several paths, the
+    // prefix may belong to another one, so use none (`START`). The path can still be followed,
+    // because its saved steps begin at the initial state.
     let prefix = saved.from.as_deref();
     let prefix = prefix.filter(|_| is_from_search && path_count == 1);
     let disk_writes = saved.host.as_deref().filter(|_| is_from_search);
@@ -182,7 +189,8 @@ fn follow(
     steps: &[PathStep],
 ) -> anyhow::Result<Option<ExploredPath>> {
     // *Reductions* merge steps, so that some disk writes take no step of their own. The steps fit
-    // only a model with the same reductions. A simulation has none, and a search may have either.
+    // only a model with the same reductions. A simulation has none. A search may have run with or
+    // without them, so try both.
     let choices = match seed {
         Some(_) => &[Reductions::NONE][..],
         None => &[Reductions::ALL, Reductions::NONE],
@@ -193,9 +201,9 @@ fn follow(
         // steps beyond them. These bounds were only passed like flags. The user has not asked for
         // them, and must be free to go on with another crash or timeout.
         path.given.clear();
-        // A new path ends after the prefix. Go back to the initial state, where the saved steps
-        // begin.
-        path.go_to("")?;
+        // A new path ends after the prefix, but the saved steps begin at the initial state.
+        let initial_state = "";
+        path.go_to(initial_state)?;
         if path.follow(steps).is_ok() {
             return Ok(Some(path));
         }

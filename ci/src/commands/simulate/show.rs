@@ -44,6 +44,7 @@ pub struct SimulateJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     failing: Option<Value>,
     properties: Vec<Value>,
+    /// The command that repeats the simulation.
     repeat: String,
 }
 
@@ -188,14 +189,14 @@ fn figure_rows(report: &Report) -> Builder {
     let [ok, open, failed] = counts.operations;
     let mut rows = Builder::new();
     let mut row = |name: &str, value: String| rows.push_record([name.to_owned(), value]);
-    let (seeds, steps) = (report.seeds_per_second(), report.steps_per_second());
-    let run = with_commas(report.seeds_run);
-    row("seeds", format!("{run} at {seeds:.0}/s"));
+    let (seed_rate, step_rate) = (report.seeds_per_second(), report.steps_per_second());
+    let seeds = with_commas(report.seeds_run);
+    row("seeds", format!("{seeds} at {seed_rate:.0}/s"));
     if !report.settings.is_empty() {
         row("settings", settings_text(report));
     }
-    let (all, steps) = (with_commas(counts.steps), with_commas(steps as u64));
-    row("steps", format!("{all} at {steps}/s"));
+    let (steps, step_rate) = (with_commas(counts.steps), with_commas(step_rate as u64));
+    row("steps", format!("{steps} at {step_rate}/s"));
     row("time", HumanTime(report.time).to_string());
     let virtual_time = HumanTime(Duration::from_micros(counts.virtual_micros));
     row("virtual time", virtual_time.to_string());
@@ -232,7 +233,8 @@ fn condition_rows(failing: &FailingSeed, property: &PropertyReport) -> Builder {
     let mut rows = Builder::new();
     let conditions = failing.conditions.iter();
     for (name, value) in conditions.filter(|(_, value)| !value.is_empty()) {
-        // JSON keeps the old name for existing programs.
+        // The text has a clearer name for this condition. JSON keeps the old name, on which
+        // existing programs rely.
         let name = match *name {
             "of any number" => "without limit",
             name => name,

@@ -1,7 +1,14 @@
 //! A suite's baseline: the earlier results of its entries, in a file next to the suite.
 //!
 //! The number of states of a check must equal the baseline's, because it is the same on every host.
-//! The figures of a real run vary, so a difference is only a note, unless the figure collapses.
+//! The figures of a real run vary, so a difference is only a note, unless the figure collapses:
+//!
+//! | figure | gets a note | fails the entry |
+//! |---|---|---|
+//! | states | | any difference |
+//! | operations | less than half, or more than twice | less than a tenth |
+//! | availability | over 10 percentage points less | that, and less than a tenth |
+//! | time to find an expected violation | over three times a baseline of at least 1 s | |
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -75,9 +82,8 @@ impl EntryFigures {
         }
     }
 
-    /// Compares `now` with these baseline figures. `is_refuted` is true if the entry expects a
-    /// violation.
-    fn compare(&self, now: &EntryFigures, is_refuted: bool) -> Comparison {
+    /// Compares `now` with these baseline figures, as in the table at the top.
+    fn compare(&self, now: &EntryFigures, expects_violation: bool) -> Comparison {
         let mut changes = Comparison::default();
         if let (Some(before), Some(now)) = (self.states, now.states)
             && before != now
@@ -105,7 +111,7 @@ impl EntryFigures {
                 format!("{now} available instead of the baseline's {before}"),
             );
         }
-        if is_refuted && self.seconds >= 1.0 && now.seconds > 3.0 * self.seconds {
+        if expects_violation && self.seconds >= 1.0 && now.seconds > 3.0 * self.seconds {
             let (now, before) = (now.seconds, self.seconds);
             changes.notes.push(format!(
                 "found after {now:.1} s instead of the baseline's {before:.1} s"
@@ -116,10 +122,13 @@ impl EntryFigures {
 }
 
 impl Baseline {
+    /// Collects the figures of the entries that have passed.
     pub fn new(items: &[EntryResult]) -> Baseline {
-        let is_known = |item: &&EntryResult| item.conclusion() == Conclusion::Valid;
-        let known = items.iter().filter(is_known);
-        let all = known.map(|item| (item.name.clone(), item.figures));
+        // An entry's conclusion is valid if its verdict was the expected one, even if that is
+        // invalid.
+        let has_passed = |item: &&EntryResult| item.conclusion() == Conclusion::Valid;
+        let passed = items.iter().filter(has_passed);
+        let all = passed.map(|item| (item.name.clone(), item.figures));
         Baseline(all.collect())
     }
 
@@ -145,14 +154,15 @@ impl Baseline {
         Ok(all)
     }
 
-    /// Updates the baselines of these suites. Entries that did not run keep their figures.
+    /// Updates the baselines of these suites. Entries that did not run keep their figures, and
+    /// those that a suite does not have are dropped from its baseline.
     pub fn write(&self, suites: &[PathBuf], validate: Validator) -> anyhow::Result<()> {
         for suite in suites {
             let mut all = Baseline::read(std::slice::from_ref(suite), false)?;
             let entries = super::file::read(suite, validate)?;
-            let is_there = |name: &String| entries.iter().any(|entry| entry.name == *name);
+            let is_in_suite = |name: &String| entries.iter().any(|entry| entry.name == *name);
             all.0.extend(self.0.clone());
-            all.0.retain(|name, _| is_there(name));
+            all.0.retain(|name, _| is_in_suite(name));
             let path = path_for(suite);
             let text = serde_json::to_string_pretty(&all)? + "\n";
             fs::write(&path, text).map_err(|error| write_error(&path, &error))?;

@@ -103,16 +103,17 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
     }
     let mut names = BTreeSet::new();
     let mut entries = Vec::new();
-    for written in &written {
-        let entry = written.entry().map_err(refused)?;
+    for raw in &written {
+        let entry = raw.entry().map_err(refused)?;
         let wrong = check_entry(&entry, validate).or_else(|| {
-            let again = !names.insert(entry.name.clone());
-            again.then(|| ("name", "expected a name that no other entry has".to_owned()))
+            let is_repeated = !names.insert(entry.name.clone());
+            is_repeated.then(|| ("name", "expected a name that no other entry has".to_owned()))
         });
         if let Some(wrong) = wrong {
+            let (_field, why) = &wrong;
             return Err(refused(TomlError {
-                what: format!("entry `{}`: {}", entry.name, wrong.1),
-                at: error_position(written, &wrong, validate),
+                what: format!("entry `{}`: {why}", entry.name),
+                at: error_position(raw, &wrong, validate),
             }));
         }
         entries.push(entry);
@@ -123,21 +124,23 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
 /// Returns the position of an error in the file. A *variant* is a `with` table, which repeats an
 /// entry with further flags. An error in the command points at the variant, unless the entry has
 /// the same error without it.
-fn error_position(
-    written: &RawEntry<'_>,
-    wrong: &(&'static str, String),
-    validate: Validator,
-) -> Option<usize> {
-    let plain = written.without_variant();
-    let alone = plain.entry().ok().and_then(|it| check_entry(&it, validate));
-    match wrong.0 == "command" && alone.as_ref() == Some(wrong) {
-        true => plain.position("command"),
-        false => written.position(wrong.0),
+fn error_position(raw: &RawEntry<'_>, wrong: &WrongField, validate: Validator) -> Option<usize> {
+    let (field, _why) = wrong;
+    let plain = raw.without_variant();
+    let wrong_in_plain = plain.entry().ok().and_then(|it| check_entry(&it, validate));
+    if *field == "command" && wrong_in_plain.as_ref() == Some(wrong) {
+        plain.position("command")
+    } else {
+        raw.position(field)
     }
 }
 
-/// Returns the first wrong field of an entry, with a description of the error.
-fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
+/// The name of a wrong field, and a description of the error.
+type WrongField = (&'static str, String);
+
+/// Returns the first wrong field of an entry.
+fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<WrongField> {
+    // The words before `--`. Any later words belong to the user's test.
     let words = child::own_words(&entry.command);
     let command = entry.command.first().map_or("", String::as_str);
     if !COMMANDS.contains(&command) {

@@ -1,7 +1,21 @@
-//! Runs one entry of a suite, seed after seed, until its result is decided. An entry with
-//! `every_seed` runs all its seeds, to measure how often they find a bug.
+//! Runs one entry of a suite. An entry has a command, an expected verdict, and perhaps seeds, of
+//! which `at_least` must have that verdict. By default all must.
 //!
-//! A suite's *baseline* is a file with earlier results, which `--compare` checks against.
+//! `run` executes the command seed after seed, until the entry is *met* (enough seeds had the
+//! verdict) or *lost* (too few can still have it). With three seeds, `at_least = 2` and the
+//! expected verdict invalid:
+//!
+//! | verdicts so far | state |
+//! |---|---|
+//! | invalid, invalid | met, so the third seed is skipped |
+//! | valid, valid | lost, so the third seed is skipped |
+//! | valid, invalid | open, so the third seed decides |
+//!
+//! There are two special cases. With `every_seed`, no seed is skipped, to measure how often they
+//! find a bug. With `at_least = 0`, any verdict will do, but every seed must have one.
+//!
+//! `SeedTally` makes that decision. `SeedResults` also keeps the details of the seeds that are
+//! worth showing, and makes one `EntryResult` from them.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -89,7 +103,8 @@ pub struct EntryResult {
     pub found: Option<DetectionRate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<ShrinkOutcome>,
-    /// The differences from the baseline that fail the entry.
+    /// The differences from the baseline that fail the entry. The baseline is a file with earlier
+    /// results, which `--compare` names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
     /// The differences from the baseline that do not fail the entry.
@@ -130,9 +145,11 @@ pub struct SeedsMet {
 #[derive(Clone, Copy, Debug, Default)]
 struct SeedTally {
     seeds: usize,
-    /// The number of seeds that must have the expected verdict.
-    least: usize,
+    /// The entry's `at_least`: the number of seeds that must have the expected verdict.
+    required: usize,
+    /// The number of seeds with the expected verdict.
     met: usize,
+    /// The number of seeds with another verdict.
     missed: usize,
     /// The number of seeds that ended with an error that a retry would not change.
     errors: usize,
@@ -148,20 +165,20 @@ impl SeedTally {
         }
     }
 
-    /// Returns whether enough seeds had the expected verdict. If any verdict will do (`least` is
+    /// Returns whether enough seeds had the expected verdict. If any verdict will do (`required` is
     /// 0), every seed must have one.
     fn is_met(self) -> bool {
-        match self.least {
+        match self.required {
             0 => self.met + self.missed == self.seeds,
-            least => self.met >= least,
+            required => self.met >= required,
         }
     }
 
     /// Returns whether the entry fails whatever the remaining seeds do.
     fn is_lost(self) -> bool {
-        match self.least {
+        match self.required {
             0 => self.errors > 0,
-            least => self.missed + self.errors > self.seeds - least,
+            required => self.missed + self.errors > self.seeds - required,
         }
     }
 }
@@ -216,7 +233,8 @@ impl EntryResult {
         }
     }
 
-    /// The result for [`crate::commands::merge`].
+    /// Returns the result in the form in which [`crate::commands::merge`] joins those of several
+    /// shards: as a group of failures with a single row.
     pub fn to_group(&self) -> FailureGroup {
         let reason = first_lines(self.reason.as_deref().unwrap_or_default(), 1);
         let kind = self.failure_kind.clone().unwrap_or_else(|| outcome(self));
@@ -245,6 +263,7 @@ fn command_line(words: &[String]) -> String {
     format!("{} {words}", program::name())
 }
 
+/// Runs the seeds of an entry. `index` is its position among the entries that this suite runs.
 pub async fn run(
     index: usize,
     entry: &SuiteEntry,
@@ -252,6 +271,7 @@ pub async fn run(
     interrupt: &Interrupt,
 ) -> anyhow::Result<EntryResult> {
     let began = Instant::now();
+    // An entry without seeds runs once, without `--seed`.
     let seeds: Vec<Option<u64>> = match &entry.seeds {
         Some(seeds) => seeds.0.iter().copied().map(Some).collect(),
         None => vec![None],
@@ -266,6 +286,7 @@ pub async fn run(
         if let Some(seed) = seed {
             child::add_flags(&mut words, ["--seed".to_owned(), seed.to_string()]);
         }
+        // The command that the user is shown lacks the suite's `--out`.
         let command = command_line(&words);
 
         add_out_folder(&mut words, &args.out);
@@ -275,7 +296,7 @@ pub async fn run(
 
     let mut result = results.deciding_result();
     result.seconds = began.elapsed().as_secs_f64();
-    results.remove_unneeded_runs(&mut result, args);
+    results.keep_needed_runs(&mut result, args);
     Ok(result)
 }
 
@@ -295,7 +316,7 @@ struct SeedResults<'a> {
     entry: &'a SuiteEntry,
     tally: SeedTally,
     /// The last result with the expected verdict, or one that says that nothing ran.
-    expected: EntryResult,
+    last_expected: EntryResult,
     /// The most informative unexpected result.
     unexpected: Option<EntryResult>,
     /// The folders of all runs.
@@ -313,10 +334,10 @@ impl<'a> SeedResults<'a> {
             entry,
             tally: SeedTally {
                 seeds,
-                least: entry.at_least.unwrap_or(seeds),
+                required: entry.at_least.unwrap_or(seeds),
                 ..SeedTally::default()
             },
-            expected: EntryResult {
+            last_expected: EntryResult {
                 place: index,
                 ..EntryResult::not_run(entry)
             },
@@ -343,7 +364,7 @@ impl<'a> SeedResults<'a> {
             scenarios: output.report.scenarios.clone(),
             failure_kind: report.failure_kind(),
             figures: EntryFigures::new(report, self.entry.expected),
-            ..self.expected.clone()
+            ..self.last_expected.clone()
         };
         self.tally.add(ending, self.entry.expected);
         self.runs.extend(report.run.clone());
@@ -361,11 +382,11 @@ impl<'a> SeedResults<'a> {
             && self
                 .quickest
                 .as_ref()
-                .is_none_or(|(least, _)| seconds < *least)
+                .is_none_or(|(fewest, _)| seconds < *fewest)
         {
             self.quickest = Some((seconds, run.clone()));
         }
-        self.expected = result;
+        self.last_expected = result;
     }
 
     fn add_unexpected(&mut self, result: EntryResult) {
@@ -374,7 +395,7 @@ impl<'a> SeedResults<'a> {
         }
 
         // Keep the first unexpected result, unless it was only unknown.
-        let is_outranked = |earlier: &EntryResult| match self.tally.least {
+        let is_outranked = |earlier: &EntryResult| match self.tally.required {
             // If any verdict is fine, only an error is worth reporting.
             0 => earlier.verdict != Ending::Error,
             _ => earlier.verdict == Ending::Verdict(Conclusion::Unknown),
@@ -391,7 +412,7 @@ impl<'a> SeedResults<'a> {
         // There is then no expected result to show.
         let mut result = match &self.unexpected {
             Some(unexpected) if !tally.is_met() || tally.met == 0 => unexpected.clone(),
-            _ => self.expected.clone(),
+            _ => self.last_expected.clone(),
         };
         if !tally.is_met() && !tally.is_lost() && result.verdict != Ending::NotRun {
             // The remaining seeds could still have decided the entry either way.
@@ -402,7 +423,7 @@ impl<'a> SeedResults<'a> {
             result.seeds = Some(SeedsMet {
                 met: tally.met,
                 run: tally.met + tally.missed,
-                at_least: tally.least,
+                at_least: tally.required,
             });
         }
         if self.entry.every_seed {
@@ -411,8 +432,10 @@ impl<'a> SeedResults<'a> {
         result
     }
 
-    /// Removes the folders that `--keep` does not ask for, except the one that is to be shrunk.
-    fn remove_unneeded_runs(self, result: &mut EntryResult, args: &SuiteArgs) {
+    /// With `--shrink`, chooses the run to shrink, and stores it in `result.failing`. That is the
+    /// quickest violation if one was expected, and otherwise the unexpected violation. Then removes
+    /// the folders of the other runs, unless `--keep` asks for them.
+    fn keep_needed_runs(self, result: &mut EntryResult, args: &SuiteArgs) {
         let is_kept = match args.keep {
             KeepRuns::All => true,
             KeepRuns::None => false,
@@ -421,7 +444,8 @@ impl<'a> SeedResults<'a> {
         if args.shrink.is_some() && self.entry.expected == Conclusion::Invalid {
             result.failing = self.quickest.map(|(_, run)| FailingRun { run, is_kept });
         } else if args.shrink.is_some() && result.verdict == Ending::Verdict(Conclusion::Invalid) {
-            // `crashes` and the paths of models leave folders too, but no campaign.
+            // Shrinking needs a campaign file. The folders of `crashes`, and of a counterexample
+            // that was replayed from a model, have none.
             let run = result.run.clone().filter(|it| it.join(CAMPAIGN).exists());
             result.failing = run.map(|run| FailingRun { run, is_kept });
         }
@@ -443,16 +467,16 @@ async fn run_retrying(
     entry: &SuiteEntry,
     interrupt: &Interrupt,
 ) -> anyhow::Result<ChildOutput> {
-    let mut tries = 0;
+    let mut retries = 0;
     loop {
-        let mut asked = interrupt.clone();
-        let output = child::run(words, entry.timeout.0, asked.wait(), Stdio::piped()).await?;
+        let mut stop = interrupt.clone();
+        let output = child::run(words, entry.timeout.0, stop.wait(), Stdio::piped()).await?;
         let is_unknown = matches!(output.report.verdict, None | Some(Conclusion::Unknown));
         let is_error = output.report.error.is_some();
-        if !is_unknown || is_error || tries >= entry.retries || interrupt.is_set() {
+        if !is_unknown || is_error || retries >= entry.retries || interrupt.is_set() {
             return Ok(output);
         }
-        tries += 1;
+        retries += 1;
     }
 }
 
@@ -482,7 +506,7 @@ mod tests {
     fn every_seed_needs_a_verdict_even_if_none_must_meet_the_expectation() {
         let [valid, unknown, invalid] =
             [Conclusion::Valid, Conclusion::Unknown, Conclusion::Invalid].map(Ending::Verdict);
-        for (least, verdicts, is_met, is_lost) in [
+        for (required, verdicts, is_met, is_lost) in [
             (0, &[valid, unknown, invalid][..], true, false),
             (0, &[valid, invalid, Ending::Error], false, true),
             (0, &[valid, invalid, Ending::Interrupted], false, false),
@@ -493,7 +517,7 @@ mod tests {
         ] {
             let mut tally = SeedTally {
                 seeds: 3,
-                least,
+                required,
                 met: 0,
                 missed: 0,
                 errors: 0,
@@ -501,7 +525,7 @@ mod tests {
             let expected = Conclusion::Invalid;
             verdicts.iter().for_each(|it| tally.add(*it, expected));
             let seen = (tally.is_met(), tally.is_lost());
-            assert_eq!(seen, (is_met, is_lost), "{least} {verdicts:?}");
+            assert_eq!(seen, (is_met, is_lost), "{required} {verdicts:?}");
         }
     }
 }

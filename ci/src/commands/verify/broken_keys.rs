@@ -31,13 +31,18 @@ use super::understood;
 const CALLS_MAX: usize = 100_000;
 
 /// Checks the broken keys of `guessed` again, in the order that the log proves and not in the
-/// guessed one. `blamed_process` is the client whose own order of calls probably shows the
-/// violation. Returns `None` if only the whole log can show it.
+/// guessed one. `reading` has the user's flags. Returns `None` if the shortcut does not apply or
+/// finds no violation, and the caller then loads the whole log again.
+///
+/// In the proved order, calls with equal times overlap, even those of one client. The calls of
+/// `blamed_process` are the exception, because their sequence probably shows the violation.
 pub fn explain(
     guessed: &Checked,
     blamed_process: Option<u64>,
     reading: &Reading,
 ) -> anyhow::Result<Option<Checked>> {
+    // Only a log of registers is kept in the `packed` form, from which single keys can be taken.
+    // `judged` is the checker's result, which lists the broken keys.
     let (Some(Streamed::Registers(packed)), Some(judged)) =
         (&guessed.case.streamed, &guessed.judged)
     else {
@@ -51,14 +56,14 @@ pub fn explain(
     }
 
     let (keys, pairs) = calls_on(packed, &judged.broken);
-    let Ok(part) = packed.excerpt(pairs).in_proved_order(blamed_process) else {
+    let Ok(excerpt) = packed.excerpt(pairs).in_proved_order(blamed_process) else {
         return Ok(None);
     };
-    let check_part = |history: History, reading: &Reading| {
+    let check_excerpt = |history: History, reading: &Reading| {
         let case = InputFile::new(&guessed.case.subject, history, guessed.case.judge);
         check(case, reading, &EarlyNotice::none())
     };
-    let mut proved = check_part(part, reading)?;
+    let mut proved = check_excerpt(excerpt, reading)?;
     if keys.is_empty() || proved.verdict() != Invalid {
         return Ok(None);
     }
@@ -73,17 +78,19 @@ pub fn explain(
     };
     let history = &mut proved.case.history;
     if let Some(lenient_history) = history.with_optional_repeats()
-        && check_part(lenient_history, &lenient_flags)?.verdict() == Invalid
+        && check_excerpt(lenient_history, &lenient_flags)?.verdict() == Invalid
     {
-        // Withdraw both questions. `says_nothing` marks a file whose reads of nil are unambiguous.
+        // Withdraw both questions. `says_nothing` means that the file can say "nothing was found",
+        // and `verify` does not ask about nil in such a file.
         history.says_nothing = true;
         history.settle_repeated_lines();
     }
 
+    // The broken keys that did not fit.
     let other_keys = judged.broken.len() - keys.len();
-    // A few keys may suggest an initial value that the whole log rules out. They may seem to begin
-    // at 0, say, while a read of another key found nil. So let the whole log decide if there is a
-    // question.
+    // `verify` asks the user if the keys seem to begin with a value other than nil. These few keys
+    // may seem to begin at 0, although a read of another key found nil. So allow that question only
+    // if the whole log raises it.
     let is_initial_known = match guessed.case.judge {
         Judge::History(checker) => initial_values::ask_for_values(&guessed.case, checker).is_none(),
         _ => false,

@@ -35,20 +35,19 @@ use super::{questions, registers, ties};
 /// The maximum number of readings that are tried.
 const READINGS_MAX: usize = 500;
 /// The maximum `depth` of a candidate.
-const ANSWERS_MAX: usize = 12;
+const DEPTH_MAX: usize = 12;
 
 /// An answer *casts doubt* if it makes the outcomes of some operations unknown, as in `--outcome
 /// timeout=info`. Unknown outcomes excuse much, and can make the checker's search very long. So a
 /// candidate whose own answer casts doubt has a lower maximum `depth`, and less time.
-const DOUBTS_MAX: usize = 4;
+const DOUBT_DEPTH_MAX: usize = 4;
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time of all candidates after which even fewer answers than `ANSWERS_SHOWN` are enough.
-const SLOW_TIME: Duration = Duration::from_secs(10);
-
-/// The number of answers that are enough to show, once the verdict is known to depend on a
-/// question.
+/// Once an answer has changed the verdict, further answers to its question only add detail to the
+/// report. They are skipped when `ANSWERS_SHOWN` have been tried, or when all candidates together
+/// have taken `SLOW_TIME`.
 const ANSWERS_SHOWN: usize = 5;
+const SLOW_TIME: Duration = Duration::from_secs(10);
 
 /// Limits the number of further readings of a history, and the time in which they begin.
 pub struct Budget {
@@ -66,15 +65,17 @@ pub struct Candidate {
     /// The candidate's answer to that question.
     pub answer: Answer,
     pub reading: Reading,
-    /// A rough count of the answers in `reading`, to limit the depth of the tree.
+    /// The number of answers in `reading`, to limit the depth of the tree. The usual answers that
+    /// `successors` adds to an answer count as one.
     depth: usize,
     pub finding: Finding,
 }
 
+/// The result of trying a candidate.
 pub enum Finding {
     /// A limit stopped the check. The text names the limit.
     Undecided(String),
-    /// The candidate's verdict would add nothing.
+    /// The candidate's verdict would add nothing. Also the placeholder until a candidate is tried.
     Skipped,
     /// The file cannot be read in this way.
     Misfit(anyhow::Error),
@@ -161,9 +162,11 @@ impl<'a> Candidates<'a> {
             finding: Finding::Skipped,
         };
 
-        let (mut waiting, mut loaded) = (vec![own], Some(loaded));
+        let mut waiting = vec![own];
+        // Only the user's own reading, which comes first, has its file loaded already.
+        let mut own_file = Some(loaded);
         while let Some(mut candidate) = waiting.pop() {
-            candidate.finding = match loaded.take() {
+            candidate.finding = match own_file.take() {
                 Some(loaded) => candidates.check(loaded, &candidate.reading, notice)?,
                 None => candidates.try_answer(&candidate)?,
             };
@@ -189,12 +192,17 @@ impl<'a> Candidates<'a> {
         ties::check_proved(case, reading, &mut budget, &EarlyNotice::none())
     }
 
+    /// Loads and checks a candidate other than the user's own, if the limits allow it.
     fn try_answer(&mut self, candidate: &Candidate) -> anyhow::Result<Finding> {
         if self.is_needless(candidate) {
             return Ok(Finding::Skipped);
         }
         let casts_doubt = candidate.answer.casts_doubt();
-        let depth_max = if casts_doubt { DOUBTS_MAX } else { ANSWERS_MAX };
+        let depth_max = if casts_doubt {
+            DOUBT_DEPTH_MAX
+        } else {
+            DEPTH_MAX
+        };
         if candidate.depth > depth_max {
             let limit = format!("at most {depth_max} answers are combined");
             return Ok(Finding::Undecided(limit));
@@ -225,6 +233,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
+    /// Checks a loaded file, and keeps the whole result if it is the first.
     fn check(
         &mut self,
         loaded: anyhow::Result<InputFile>,
@@ -259,7 +268,10 @@ impl<'a> Candidates<'a> {
         };
 
         let earlier = || self.all.iter().filter(|it| it.origin == candidate.origin);
-        let differs = |it: &Candidate| matches!(&it.finding, Finding::Checked(it) if it.verdict != usual.verdict);
+        let differs = |other: &Candidate| match &other.finding {
+            Finding::Checked(summary) => summary.verdict != usual.verdict,
+            _ => false,
+        };
         let is_slow = self.budget.begun.elapsed() > SLOW_TIME;
         (earlier().count() >= ANSWERS_SHOWN || is_slow) && earlier().any(differs)
     }
@@ -324,6 +336,7 @@ pub fn reading_limit(error: &anyhow::Error) -> Option<LimitReached> {
     }
 }
 
+/// Returns the `reach` of a `Summary`, or `None` if no counterexample names a last event.
 fn reach_of(checked: &Checked) -> Option<i64> {
     let (witness, _) = checked.judged.as_ref()?.witness.as_ref()?;
     let last = WitnessFields::of(witness).end_of_prefix()?;

@@ -5,8 +5,12 @@
 //! history with its `Judge`, which says how to check it. `check` has an arm for each kind of judge.
 //! In addition, the user may have a checker of their *own*, and the worse verdict counts.
 //!
-//! Where calls have equal times (*ties*), the file does not prove their order, and its reader has
-//! to *guess* one. `check_guessed` is for such a history.
+//! Where calls have equal times (*ties*), the file does not prove their order. A history is a
+//! sequence of events, so the import has to *guess* an order. `check_guessed` is for such a
+//! history.
+//!
+//! To save memory, a file may be *streamed* into a compact form (`case.streamed`). `case.history`
+//! then has no operations, and `full_history` reads the file again if they are needed.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +44,8 @@ pub struct Checked {
     pub own_check: Option<Check>,
     /// Set if the events are in a guessed order, but the checker has ignored the guess.
     pub ties: Option<TiedCheck>,
-    /// A question about that order. The verdict assumes its first answer.
+    /// A doubt about the guessed order, with the answers that the user could give. The verdict
+    /// assumes the first answer. This file leaves it empty, for the caller to set.
     pub question: Option<Question>,
 }
 
@@ -80,7 +85,7 @@ pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow
     let report = match case.judge {
         // A built-in checker, which is the usual case.
         Judge::History(checker) => {
-            let judged = judged.insert(judge_history(&case, checker, reading, notice)?);
+            let judged = judged.insert(run_checker(&case, checker, reading, notice)?);
             summarize(&case, checker, judged, reading, report)
         }
         Judge::Detection => judge_detection(&case, reading, report)?,
@@ -155,6 +160,7 @@ pub fn check_guessed(
     })
 }
 
+/// Returns a report with the facts about the file, and no result yet.
 fn empty_report(case: &InputFile) -> FileReport {
     let mut report = FileReport {
         format: case.subject.format().name(),
@@ -167,7 +173,8 @@ fn empty_report(case: &InputFile) -> FileReport {
     report
 }
 
-fn judge_history(
+/// Runs a built-in checker, on the streamed form of the history if it can use that.
+fn run_checker(
     case: &InputFile,
     checker: Checker,
     reading: &Reading,
@@ -183,10 +190,11 @@ fn judge_history(
 
     // Use the full history, because only it knows where in the file a malformed operation is.
     let history = case.full_history(reading)?;
-    // The report lists the lines of transactions itself, so the checker's text need not name their
-    // events.
+    // The checker's explanation uses these names for the clients. It need not also give the event
+    // of each transaction, because the report lists their lines in the file.
     let names = ClientNames::of(&case.history).without_events();
     let judged = checker.judge_with_names(&history, nil, engine, limits, names);
+    // Fail if a user's model has crashed or misbehaved during the check.
     own::check_model(case, reading)?;
     judged.map_err(read_error)
 }
@@ -233,10 +241,10 @@ fn judge_detection(
     report: FileReport,
 ) -> anyhow::Result<FileReport> {
     let path = case.subject.file().join(VERDICT);
-    let (file, kept) = (path.display(), std::fs::read_to_string(&path));
+    let (file, saved_verdict) = (path.display(), std::fs::read_to_string(&path));
     let why = "the check needs the faults in this file";
-    let kept = kept.map_err(|error| usage(format!("{file}: {error}; {why}")))?;
-    let check = detection::check_again(&case.history, &kept);
+    let saved_verdict = saved_verdict.map_err(|error| usage(format!("{file}: {error}; {why}")))?;
+    let check = detection::check_again(&case.history, &saved_verdict);
     let check = check.map_err(|error| usage(format!("{file}: {error:#}")))?;
     let operations = case.history.operations().map_err(read_error)?;
     let keys: BTreeSet<_> = operations.iter().map(|operation| &operation.key).collect();
@@ -252,6 +260,7 @@ fn judge_detection(
         ..report
     };
     let mut report = recorded::compare_with_run(report, &check.about, reading);
+    // `again` is the command that repeats this check.
     report.again =
         (report.verdict == Conclusion::Invalid).then(|| reading.to_command(&case.subject.files));
     Ok(report)

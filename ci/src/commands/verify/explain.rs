@@ -1,9 +1,22 @@
-//! Builds the final report for the one reading (interpretation) of a history that `verify` reports:
-//! its diagnosis, its HTML page, and the comparison with its run.
+//! The last stage of `verify`: completes the report on a history that has been checked.
 //!
-//! The checker has already given the verdict and a counterexample. The *diagnosis* names the
-//! anomaly in it, such as a stale read, in one sentence. If the history is the folder of a run, the
-//! report also shows the verdict that the run itself recorded.
+//! The checker has already given the verdict and a counterexample. `explain` adds, in this order:
+//!
+//! 1. The *diagnosis*, which names the anomaly in one sentence, such as a stale read.
+//! 2. The HTML report, if the user has asked for one.
+//! 3. If the history is in the folder of a run, the verdict that the run itself recorded.
+//! 4. A command that the user may want to run next.
+//! 5. The result of the user's own checker, if there is one.
+//!
+//! The functions share these names:
+//!
+//! | name | holds |
+//! |---|---|
+//! | `case` | the loaded history, with its files and its checker |
+//! | `reading` | the flags that say how to interpret and check it |
+//! | `judged` | the result of the built-in checker |
+//! | `saved` | the report in the run's folder; empty if the history is not from a run |
+//! | `report` | the report that is being completed |
 
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::CheckerReport;
@@ -28,8 +41,8 @@ pub fn explain(
     page: Option<&PageTarget>,
 ) -> anyhow::Result<FileReport> {
     let (case, mut report) = (&checked.case, checked.report);
-    // `understood` shows how sample lines of the log were read. If only the broken keys of a long
-    // log were checked again (`part`), it already describes the whole log.
+    // `understood` shows the user how sample lines of the log were read. With `part`, the case has
+    // only the invalid keys of a long log, and the field was already filled from the whole log.
     if case.part.is_none() {
         report.understood = understood::describe(case);
     }
@@ -86,25 +99,28 @@ impl Explainer<'_> {
         let Some(excerpt) = case.excerpt(judged, &self.reading.limits()) else {
             return;
         };
-        let Some(found) = self.diagnose(&excerpt) else {
+        let Some(diagnosed) = self.diagnose(&excerpt) else {
             return;
         };
 
         // The verdict is reported even if its page cannot be written.
         if let Some(target) = page {
-            match pages::write(case, judged, &excerpt, &found, self.reading, target) {
+            match pages::write(case, judged, &excerpt, &diagnosed, self.reading, target) {
                 Ok(()) => report.page = Some(target.path.clone()),
                 Err(error) => eprintln!("error: {error:#}"),
             }
         }
-        report.kind = Some(found.headline.kind);
-        report.says = Some(found.headline.text);
-        report.anomalies = found.anomalies;
+        report.kind = Some(diagnosed.headline.kind);
+        // The violation in one sentence.
+        report.says = Some(diagnosed.headline.text);
+        report.anomalies = diagnosed.anomalies;
     }
 
+    /// Names the anomaly, from the counterexample and the events around it.
     fn diagnose(&self, excerpt: &Excerpt<'_>) -> Option<Diagnosis> {
         let nil = self.reading.nil;
-        // `scope` says which part of the history the diagnosis gets, if not all of it.
+        // With a `scope`, the diagnosis may examine only the keys in it. With `None`, it may
+        // examine all.
         let context = |scope| diagnosis::Context {
             names: ClientNames::of(&self.case.history).without_events(),
             nil,
@@ -115,21 +131,27 @@ impl Explainer<'_> {
             scope,
         };
 
-        // A diagnosis from the events would treat the guessed order as fact, so use only the
-        // counterexample.
+        // A diagnosis from the events would treat the guessed order as fact. So give it an empty
+        // history and no keys, which leaves it only the counterexample.
         if self.is_order_guessed {
-            let nothing = Scope::default();
-            return diagnosis::diagnose(&History::default(), self.judged, context(Some(&nothing)));
+            let no_keys = Scope::default();
+            return diagnosis::diagnose(&History::default(), self.judged, context(Some(&no_keys)));
         }
 
         let context = context(excerpt.scope.as_ref());
-        let mut found = diagnosis::diagnose(&excerpt.history, self.judged, context)?;
+        let mut diagnosed = diagnosis::diagnose(&excerpt.history, self.judged, context)?;
+        // If a run has recorded the same sentence with more detail, such as the leader, use that.
         let folder = self.case.subject.file();
-        found.headline.text = recorded::full_sentence(folder, found.headline.text);
+        diagnosed.headline.text = recorded::full_sentence(folder, diagnosed.headline.text);
         // If there are only stale reads, also name the strongest consistency model that still
         // holds.
-        weaker_model::add_strongest(&mut found.anomalies, excerpt, nil, &self.reading.limits());
-        Some(found)
+        weaker_model::add_strongest(
+            &mut diagnosed.anomalies,
+            excerpt,
+            nil,
+            &self.reading.limits(),
+        );
+        Some(diagnosed)
     }
 }
 
@@ -141,20 +163,21 @@ fn compare_with_run(
     reading: &Reading,
 ) -> FileReport {
     let report = recorded::add_durability(report, &case.history, saved, reading);
-    // The text stands in for the sentence about a violation, if the report has none. A built-in
-    // checker has nothing to offer in its place.
+    // The run may have excused the violation, as after faults beyond the contract. The excuse
+    // quotes the diagnosis, or this text if there is none. A built-in checker has nothing to offer
+    // in its place.
     let fallback_sentence = "";
     let mut report = recorded::compare_with_run(report, fallback_sentence, reading);
-    // A run records a cas that found another value as `ok` with `false`, so the flag has no effect
-    // on it.
+    // `--failed-cas` says what a cas with the outcome `fail` means. But a run records a cas that
+    // found another value as `ok` with `false`, so the flag does less than the user may expect.
     if report.recorded.is_some() && reading.failed_cas.is_some() {
         report.warn(
             "--failed-cas changes only the cas that ended with an error; the run has recorded the others as answers",
         );
     }
 
-    // With another specification or level, the verdict is not comparable with the run's. Nor does
-    // the report need to say why that specification was chosen (`because`).
+    // If the user has chosen the specification or the level, the verdict is not comparable with the
+    // run's. The report then also needs no reason for that choice (`because`).
     if reading.checker().is_some() {
         (report.recorded, report.because) = (None, None);
     }
@@ -180,7 +203,7 @@ fn next_command(
     if reading.engine.is_none() {
         return Some(reading.with_higher_limits(files, judged.ran_out));
     }
-    // Another engine may succeed.
+    // The user has forced one engine (algorithm) of the checker, and another may succeed.
     let with_any_engine = Reading {
         engine: None,
         ..reading.clone()

@@ -9,9 +9,10 @@
 //! | `Alike` | have the same clients and values, and each counts from its own start | one by one; both ways if one is not valid |
 //! | `Apart` | have no key in common, or are runs of Jepsen with the same clients | one by one |
 //!
-//! If the two ways give different verdicts, the result is unknown, and the user must choose with
-//! `--files`. For `Alike`, that happens only if the joint verdict is the better one. Verdicts are
-//! ordered from the best to the worst: valid, unknown, invalid.
+//! *Both ways* means one by one, and then again as one history. If the two ways give different
+//! verdicts, the result is unknown, and the user must choose with `--files`. For `Alike`, that
+//! happens only if the joint verdict is the better one. Verdicts are ordered from the best to the
+//! worst: valid, unknown, invalid.
 //!
 //! The first 2,000 records of each file decide. If another file begins after these records, the
 //! file is read to its end, to see whether the two overlap.
@@ -35,7 +36,8 @@ const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they 
 
 /// Files that may belong together.
 pub struct FileGroup {
-    /// The files of each history that is checked.
+    /// The files of each history that is checked by itself. A history has several files if they
+    /// are `Together`.
     pub histories: Vec<Vec<PathBuf>>,
     /// All files of the group, in the order in which they are read together.
     joined: Vec<PathBuf>,
@@ -43,24 +45,30 @@ pub struct FileGroup {
     kinship: Kinship,
 }
 
-/// Sorts the files into groups, in the order of their first files. `are_together` is the user's
-/// choice with `--files`, if any.
+/// Sorts the files into groups, in the order of their first files. `are_together` is true for
+/// `--files together`, false for `--files apart`, and `None` if the surveys are to decide.
+/// `reading` has the user's options for parsing the files.
 pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading) -> Vec<FileGroup> {
-    let alone = |files: Vec<PathBuf>| FileGroup {
+    let one_history = |files: Vec<PathBuf>| FileGroup {
         joined: files.clone(),
         histories: vec![files],
         kinship: Kinship::Apart,
     };
     if files.len() < 2 {
-        return vec![alone(files)];
+        return vec![one_history(files)];
     }
     if are_together == Some(true) {
         let surveys = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
         let all = in_time_order(Vec::from_iter(0..files.len()), &surveys, reading);
-        return vec![alone(all.iter().map(|it| files[*it].clone()).collect())];
+        return vec![one_history(
+            all.iter().map(|it| files[*it].clone()).collect(),
+        )];
     }
     if are_together == Some(false) {
-        return files.into_iter().map(|file| alone(vec![file])).collect();
+        return files
+            .into_iter()
+            .map(|file| one_history(vec![file]))
+            .collect();
     }
 
     let surveys = survey_all(&files, reading);
@@ -97,17 +105,23 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
     groups
 }
 
-/// Sorts files by their beginnings if they share a client: a client can continue in another file
-/// only if that file is read later.
+/// Sorts files, given as indices into `surveys`, by their earliest times if any two share a client.
+/// A client can continue in another file only if that file is read later.
+///
+/// The given order stays if a file has no survey, or if the user has declared that the order of the
+/// lines is the real one, whatever their times say.
 fn in_time_order(
     mut files: Vec<usize>,
     surveys: &[Option<Survey>],
     reading: &Reading,
 ) -> Vec<usize> {
-    let known = Vec::from_iter(files.iter().flat_map(|it| &surveys[*it]));
-    let shares_client = |at: usize| known[..at].iter().any(|it| it.shares_client(known[at]));
-    let may_move = known.len() == files.len() && reading.order != Some(RealOrder::Lines);
-    if may_move && (0..known.len()).any(shares_client) {
+    let surveyed = Vec::from_iter(files.iter().flat_map(|it| &surveys[*it]));
+    let shares_client_with_earlier = |index: usize| {
+        let mut earlier = surveyed[..index].iter();
+        earlier.any(|it| it.shares_client(surveyed[index]))
+    };
+    let may_reorder = surveyed.len() == files.len() && reading.order != Some(RealOrder::Lines);
+    if may_reorder && (0..surveyed.len()).any(shares_client_with_earlier) {
         files.sort_by_key(|it| surveys[*it].as_ref().map(Survey::beginning));
     }
     files
@@ -115,18 +129,23 @@ fn in_time_order(
 
 /// Surveys each file. A file is read to its end only if another begins after its first records.
 fn survey_all(files: &[PathBuf], reading: &Reading) -> Vec<Option<Survey>> {
-    let beginnings = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
-    let sufficient = |(file, beginning): (&PathBuf, &Option<Survey>)| {
-        let beginning = beginning.as_ref()?;
-        let mut others = beginnings.iter().flatten();
-        match others.any(|other| beginning.may_last_until(other)) {
+    let quick_surveys = Vec::from_iter(files.iter().map(|it| survey(it, reading, FIRST_RECORDS)));
+    let extend_if_needed = |(file, quick): (&PathBuf, &Option<Survey>)| {
+        let quick = quick.as_ref()?;
+        let mut others = quick_surveys.iter().flatten();
+        match others.any(|other| quick.may_last_until(other)) {
             true => survey(file, reading, usize::MAX),
-            false => Some(beginning.clone()),
+            false => Some(quick.clone()),
         }
     };
-    files.iter().zip(&beginnings).map(sufficient).collect()
+    files
+        .iter()
+        .zip(&quick_surveys)
+        .map(extend_if_needed)
+        .collect()
 }
 
+/// Surveys the first `records_max` records of a file. Returns `None` if it cannot be read.
 fn survey(file: &Path, reading: &Reading, records_max: usize) -> Option<Survey> {
     // Skip pipes: opening one would consume its beginning.
     let options = file.is_file().then(|| reading.read_options(file))?;
@@ -192,16 +211,16 @@ impl FileGroup {
         mut together: FileReport,
         reading: &Reading,
     ) {
-        let apart = worst_of(reports);
-        let is_better = together.verdict < apart;
+        let verdict_apart = worst_of(reports);
+        let is_better_together = together.verdict < verdict_apart;
         // If the files are invalid both apart and together, the separate violations may be
         // artefacts, so warn. If the verdicts differ, these reports are replaced below.
         if together.verdict == Conclusion::Invalid && self.kinship >= Kinship::InTurn {
-            let invalid = reports.iter_mut().filter(|it| it.verdict == apart);
+            let invalid = reports.iter_mut().filter(|it| it.verdict == verdict_apart);
             invalid.for_each(|it| it.warn(MAY_BE_A_PART));
         }
-        let are_separate_tests = self.kinship == Kinship::Alike && !is_better;
-        if together.verdict == apart || are_separate_tests {
+        let are_separate_tests = self.kinship == Kinship::Alike && !is_better_together;
+        if together.verdict == verdict_apart || are_separate_tests {
             return;
         }
         // The files follow each other, and are valid only together. A separate test would not find
@@ -214,14 +233,15 @@ impl FileGroup {
         // `--files apart` checks each file alone. That verdict is known only if no history here has
         // several files.
         let are_single = self.histories.iter().all(|files| files.len() == 1);
-        let readings = [
+        let choices = [
             ("--files together", Some(together.verdict)),
-            ("--files apart", are_single.then_some(apart)),
+            ("--files apart", are_single.then_some(verdict_apart)),
         ];
         let command = show::command(&self.files()) + &reading.to_flags();
         let mut reason = "it depends on whether the files are one history:".to_owned();
+        // A report's `readings` are the flags that the user can choose from, each with its verdict.
         together.readings.clear();
-        for (flags, verdict) in readings {
+        for (flags, verdict) in choices {
             reason += &command_line(verdict, &format!("{command} {flags}"));
             let flags = flags.to_owned();
             together.readings.push(FlagVerdict { flags, verdict });

@@ -1,6 +1,19 @@
-//! Infers the specification of a history file that does not name one, and adapts the file's events
-//! to it, for `verify`. Where that is ambiguous, the error is a question for the user, whose
-//! answers are flags. A `FilePrompt` has the file and the user's flags, and builds such errors.
+//! Prepares a parsed history for `verify`: infers its specification if the file names none, and
+//! adapts its events to that. The loader calls these functions, in this order:
+//!
+//! | function | task |
+//! |---|---|
+//! | `order_events` | orders the events by their lines or by their times |
+//! | `unify_numbers` | deals with files that have both 1 and "1" |
+//! | `ask_about_size` | refuses an operation that returns the size of a whole store |
+//! | `infer_judge` | chooses the checker, unless a flag does |
+//! | `allow_repeats_for_jepsen` | weakens the check of a queue to that of Jepsen |
+//! | `adapt_operations` | renames and splits operations for that checker |
+//! | `ask_clients` | makes sure that the clients are known, if the checker needs them |
+//!
+//! If the file is ambiguous, a function fails with a *question* for the user. Each possible
+//! `Answer` is some flags (each a `Choice`), such as `--spec queue`. A `FilePrompt` has the file
+//! and the user's flags (`reading`), and builds such errors.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -23,14 +36,15 @@ use super::load::FilePrompt;
 
 const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
 
-/// Returns whether the file comes from another tool, and so lacks a header of ours that names a
-/// known workload. `because` is the reason for a guessed workload, so only such a file has it.
+/// Returns whether the file comes from another tool. Such a file has no header of ours that names a
+/// known workload, so the workload is guessed, and `because` holds the reason for the guess.
 fn is_foreign(history: &History) -> bool {
     history.because.is_some()
 }
 
-/// Returns a question whose answers are only proposals.
-fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Error {
+/// Returns a question whose answers are only suggestions, because the right one may be missing. So
+/// `verify` cannot settle it by trying them all.
+fn ask_open_ended(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Error {
     let mut unclear = prompt.ask(text, answers);
     unclear.question.is_open_ended = true;
     unclear.into()
@@ -39,8 +53,8 @@ fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Err
 /// Chooses the checker of a history, from its header or else from its operations. A `Judge` is a
 /// checker together with its specification.
 pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
-    // Try the name in the header: as a workload of `run`, as a specification, or as an ambiguous
-    // name.
+    // Try the name in the header: as a workload of `run`, as a specification, or as one of
+    // `CHOICES`, the guessed workloads that may fit several specifications.
     let workload = &*history.header.workload.clone();
     let mut entries = tribunal_workload::all().into_iter();
     if let Some(entry) = entries.find(|entry| entry.name == workload) {
@@ -57,7 +71,12 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         let checker = only.ok_or_else(|| prompt.ask(choice.question, answers))?;
         return Ok(Judge::History(checker));
     }
-    // Otherwise, look for the specifications that have all the history's operations.
+    judge_by_operations(history, prompt)
+}
+
+/// Chooses the specification that has all the history's operations. Asks if there are several, or
+/// none.
+fn judge_by_operations(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
     let values = || history.client_events().map(|it| &it.value);
@@ -76,12 +95,13 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
         Checker::Drained => functions.iter().all(|f| f == "enqueue" || f == "dequeue"),
         _ => false,
     };
-    let are_sums = !values().any(|it| matches!(it, Value::List(_)));
+
+    let has_no_lists = !values().any(|it| matches!(it, Value::List(_)));
     let counter = Checker::Order(Spec::Counter);
     // `add` and `read` fit both a set and a counter. The reads of a set return lists, so a file
-    // without lists is a counter's. This shortcut is taken only if the file marks some reads as
-    // final.
-    if are_sums && fits(&&counter) && !history.final_reads().is_empty() {
+    // without lists is a counter's. Only a file that marks some reads as final is decided here. Any
+    // other goes on to the general case.
+    if has_no_lists && fits(&&counter) && !history.final_reads().is_empty() {
         return Ok(Judge::History(counter));
     }
     match Checker::SPECS.iter().filter(fits).collect::<Vec<_>>()[..] {
@@ -129,7 +149,8 @@ pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyh
     if fields.is_empty() {
         refuse!("{}: {why}; call it `client`", prompt.path().display());
     }
-    // Offer only a few fields, to keep the question short.
+    // `fields` are the unknown fields that may name the client. Some may name the key instead, so
+    // offer that too. Take only a few of each, to keep the question short.
     let clients = fields.iter().take(4).map(|name| (name, "client"));
     let keys = fields.iter();
     let keys = keys.filter(|name| history.may_be_keys.contains(name));
@@ -157,10 +178,13 @@ fn no_spec_error(
             program::name()
         ));
     };
-    let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
+
+    let of_specs = Spec::ALL.iter().flat_map(|spec| spec.functions());
     // A bank's `transfer` belongs to none of these specifications, but has a checker too.
-    let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();
+    let known: Vec<&str> = of_specs.copied().chain(["transfer"]).collect();
     let guesses = guess_operations(&operations);
+    // Suggest two answers: give each unknown operation its likely meaning, or leave them all out.
+    // The second is offered only if some known operation would remain.
     let (mut meant, mut left_out) = (Vec::new(), Vec::new());
     // Guess only the first few, to keep the suggested command short.
     for f in unknown.iter().take(8) {
@@ -174,39 +198,43 @@ fn no_spec_error(
     let hint =
         did_you_mean(first, &known).map_or(usual.into(), |it| format!("did you mean `{it}`?"));
     let question = format!("no specification has the operation `{first}`; {hint} {MODEL_HINT}.");
-    propose(prompt, &question, answers)
+    ask_open_ended(prompt, &question, answers)
 }
 
 /// The signs of what the operations with one name do.
 #[derive(Default)]
-struct Votes {
+struct Signs {
     /// The operations that look like reads, less those that do not.
-    for_read: i64,
+    read_score: i64,
     /// True if some argument is a pair, like the `[old, new]` of a cas.
     has_pairs: bool,
 }
 
 /// Guesses from its arguments whether each operation's name means a read, a write or a cas.
 fn guess_operations(operations: &[Operation]) -> HashMap<&String, &'static str> {
-    let (mut first_name, mut votes_by_name) = (HashMap::new(), HashMap::<_, Votes>::new());
+    let (mut first_name_by_value, mut signs_by_name) = (HashMap::new(), HashMap::<_, Signs>::new());
     for op in operations {
-        // A read has no argument. Or the log has its result in that place, which some write has had
-        // before: in `store 7` and then `load 7`, `load` is the read.
-        let earlier = *first_name.entry((&op.key, &op.argument)).or_insert(&op.f);
-        let is_read = op.argument == Value::Null || *earlier != op.f;
-        let votes = votes_by_name.entry(&op.f).or_default();
-        votes.for_read += if is_read { 1 } else { -1 };
-        votes.has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
+        // An operation looks like a read if it has no argument. But some logs put a read's result
+        // where the argument belongs. Another operation has then had that value before: in `store
+        // 7` and then `load 7`, `load` is the read.
+        let first_with_value = *first_name_by_value
+            .entry((&op.key, &op.argument))
+            .or_insert(&op.f);
+        let is_read = op.argument == Value::Null || *first_with_value != op.f;
+        let signs = signs_by_name.entry(&op.f).or_default();
+        signs.read_score += if is_read { 1 } else { -1 };
+        signs.has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
     }
 
-    // Only the name with the most votes is a read, and none is if all have fewer than 0.
-    let most_for_read = votes_by_name
+    // Only the best score makes a name a read. The fold begins at 0, so a negative score never
+    // does.
+    let best_score = signs_by_name
         .values()
-        .fold(0, |most, it| it.for_read.max(most));
-    let guesses = votes_by_name.into_iter().map(|(f, votes)| {
-        if votes.has_pairs {
+        .fold(0, |most, it| it.read_score.max(most));
+    let guesses = signs_by_name.into_iter().map(|(f, signs)| {
+        if signs.has_pairs {
             (f, "cas")
-        } else if votes.for_read == most_for_read {
+        } else if signs.read_score == best_score {
             (f, "read")
         } else {
             (f, "write")
@@ -227,7 +255,7 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
         let text = format!(
             "`{f}` is about all keys of a store, which cannot be checked; leave it out with"
         );
-        return Err(propose(
+        return Err(ask_open_ended(
             prompt,
             &text,
             vec![Choice::operation(f, "none").into()],
@@ -238,7 +266,7 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
 
 /// Renames operations to the names that their checker uses: for a queue, `put` becomes `enqueue`.
 pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<()> {
-    let (object, spec) = match judge {
+    let (checker_operations, spec) = match judge {
         Judge::History(Checker::Order(spec)) => (spec.functions(), Some(spec)),
         Judge::History(Checker::Converging(CrdtKind::Counter)) => (objects::COUNTER, None),
         Judge::History(Checker::Drained | Checker::Delivered(_)) => (objects::DRAINED, None),
@@ -247,14 +275,14 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     };
     for event in &mut history.events {
         if event.process != Process::Nemesis && !spec.is_some_and(|it| it.allows(&event.f)) {
-            objects::canonicalize(event, object);
+            objects::canonicalize(event, checker_operations);
         }
     }
     // Another tool's file may enqueue or dequeue several elements in one call.
-    if is_foreign(history) && object.contains(&"dequeue") {
+    if is_foreign(history) && checker_operations.contains(&"dequeue") {
         split::split_batches(history).map_err(read_error)?;
     }
-    if object.contains(&"increment") {
+    if checker_operations.contains(&"increment") {
         rewrite_amounts(history);
     }
     if spec == Some(Spec::RmwRegister) {
@@ -269,7 +297,7 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
 /// -5`. One without an amount stays as it is.
 fn rewrite_amounts(history: &mut History) {
     // The amount of each client's open call, so that its completion is rewritten too.
-    let mut adding = HashMap::new();
+    let mut open_amounts = HashMap::new();
     for event in &mut history.events {
         let sign: i64 = match event.f.as_str() {
             "increment" => 1,
@@ -278,15 +306,16 @@ fn rewrite_amounts(history: &mut History) {
         };
         match (event.kind, &event.value) {
             (Kind::Invoke, Value::Int(by)) if sign != 0 => {
-                adding.insert(event.process, *by);
+                open_amounts.insert(event.process, *by);
             }
             (Kind::Invoke, _) => {
-                adding.remove(&event.process);
+                open_amounts.remove(&event.process);
             }
             _ => {}
         }
-        if let Some(&by) = adding.get(&event.process) {
+        if let Some(&by) = open_amounts.get(&event.process) {
             event.f = "add".to_owned();
+            // A completion may repeat the amount. Any other value is a result, and stays.
             if event.value == Value::Int(by) {
                 event.value = Value::Int(by.saturating_mul(sign));
             }

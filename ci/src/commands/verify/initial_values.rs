@@ -8,6 +8,18 @@
 //!   proposes flags such as `--initial 7`. `verify` tries each, and asks the user if the verdicts
 //!   differ.
 //! - `apply` changes the history according to such a flag.
+//!
+//! Both rely on an `InitialScan`, which goes through the events in order. A successful read shows a
+//! key's initial value if both of these hold:
+//!
+//! 1. No client had begun to write that value to the key when the read ended.
+//! 2. No write or delete of the key had ended, and no read had found it empty, when the read began.
+//!
+//! For a counter, the scan first subtracts the completed additions from the value. A long log is
+//! not loaded as events, but *streamed* into a compact form. `of_registers` and `of_transactions`
+//! scan these forms, and the latter tests only the first condition.
+//!
+//! `fill_nil_counts` is separate. It handles counters whose initial value is logged as nil.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -25,14 +37,15 @@ use super::load::InputFile;
 /// The value of `--initial`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum InitialArg {
-    /// One value for all keys, or one for each.
+    /// One value for all keys, or a map with a value for each.
     Value(Value),
     /// Each key holds whatever the first reads find before any client has written it.
     Unknown,
 }
 
 impl InitialArg {
-    /// Returns whether each key gets its own write before the history.
+    /// Returns whether `apply` puts writes before the history. A single value needs none, because
+    /// it goes into the history's header.
     pub fn adds_writes(&self) -> bool {
         matches!(self, InitialArg::Unknown | InitialArg::Value(Value::Map(_)))
     }
@@ -48,7 +61,8 @@ impl FromStr for InitialArg {
         let expected = r#"expected JSON such as 0, null, "x" or {"key":3}, or unknown"#;
         let value: Value =
             serde_json::from_str(text).map_err(|error| format!("{expected}: {error}"))?;
-        // Built-in checkers get such numbers as texts from most formats.
+        // The import of most formats turns a fraction or a number beyond 64 bits into a text. As a
+        // number, the initial value would never equal what a read has found.
         if value.has_wide_number() {
             return Err(format!(
                 "{expected}: put a fraction or a number beyond 64 bits in quotes"
@@ -70,17 +84,20 @@ impl std::fmt::Display for InitialArg {
 /// The topic of the question about initial values. It completes "it depends on …".
 pub const AT_FIRST: &str = "what the keys held at first";
 
+/// The most keys that a proposed `--initial {…}` spells out.
+const NAMED_KEYS_MAX: usize = 4;
+
 /// Returns a question about the keys' initial values, unless every value that was read had been
 /// written before. Its answers are these values of `--initial`, as far as they apply:
 ///
-/// 1. the header's value, which the verdict so far has assumed;
+/// 1. the value in the history's header, which the verdict so far has assumed;
 /// 2. the one value that all keys seem to have held, such as `7`;
 /// 3. `0` or `""`, if that may be how the log shows an empty key;
 /// 4. a value for each key, such as `{"a":7,"b":3}`;
 /// 5. `unknown`.
-pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
-    let history = &case.history;
-    let mut scan = match &case.streamed {
+pub fn ask_for_values(input: &InputFile, checker: Checker) -> Option<Question> {
+    let history = &input.history;
+    let mut scan = match &input.streamed {
         Some(Streamed::Registers(packed)) => InitialScan::of_registers(packed),
         Some(Streamed::Transactions(file, _)) => InitialScan::of_transactions(&file.transactions),
         None => InitialScan::new(history),
@@ -96,32 +113,35 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
         scan.held.clear();
     }
 
-    // A log shows an empty key in only one way. If some read found nil, that way is not 0.
+    // Some logs show an empty key as 0 or `""`. A log has only one way to show it, so 0 is not that
+    // way if some read found nil.
     let may_begin_at_zero = scan.found_zero && !scan.found_nil;
-    let zero = may_begin_at_zero.then_some(Value::Int(0));
-    let zero = zero.or_else(|| zero_of_deleted_keys(case));
+    let empty_value = may_begin_at_zero.then_some(Value::Int(0));
+    let empty_value = empty_value.or_else(|| zero_of_deleted_keys(input));
     let was_in_use = !scan.held.is_empty() || !scan.deleted.is_empty();
-    if !was_in_use && zero.is_none() {
+    if !was_in_use && empty_value.is_none() {
         return None;
     }
 
-    // `None` means `--initial unknown`.
     let mut answers = vec![Some(history.header.initial.clone())];
     let values: BTreeSet<&Value> = scan.held.values().collect();
     if values.len() == 1 {
         answers.extend(values.iter().map(|it| Some((*it).clone())));
     }
-    if zero.is_some() && !answers.contains(&zero) {
-        answers.push(zero);
+    if empty_value.is_some() && !answers.contains(&empty_value) {
+        answers.push(empty_value);
     }
     if write_op(checker).is_some() && was_in_use {
+        // A map needs a name for every key. Offer it only if the keys had different values, and if
+        // the flag stays short.
         let each = scan.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
-        let named: Option<BTreeMap<String, Value>> = named.collect();
-        // Spell out the value of each key only if the flag stays short.
-        let named = named.filter(|named| values.len() > 1 && named.len() <= 4);
-        answers.extend(named.map(|named| Some(Value::Map(named))));
-        answers.push(None);
+        let by_name: Option<BTreeMap<String, Value>> = named.collect();
+        let by_name = by_name.filter(|map| values.len() > 1 && map.len() <= NAMED_KEYS_MAX);
+        answers.extend(by_name.map(|map| Some(Value::Map(map))));
+
+        let initial_unknown = None;
+        answers.push(initial_unknown);
     }
     Some(Question::new(
         AT_FIRST,
@@ -132,10 +152,10 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
 /// Returns 0 or `""` if that seems to be how the log shows an empty key, as a Go client does. The
 /// sign is a log with deletes in which no read returns nil. A key that nobody has written is empty
 /// too, so it would begin with the same value.
-fn zero_of_deleted_keys(case: &InputFile) -> Option<Value> {
+fn zero_of_deleted_keys(input: &InputFile) -> Option<Value> {
     let has_read =
-        |found: &Value| case.has_answer(|f, value| matches!(f, "read" | "get") && value == found);
-    if !case.has_answer(|f, _| f == "delete") || has_read(&Value::Null) {
+        |found: &Value| input.has_answer(|f, value| matches!(f, "read" | "get") && value == found);
+    if !input.has_answer(|f, _| f == "delete") || has_read(&Value::Null) {
         return None;
     }
     [Value::Int(0), "".into()].into_iter().find(has_read)
@@ -150,8 +170,9 @@ fn write_op(checker: Checker) -> Option<&'static str> {
         _ => return None,
     };
     let mut writes = ["write", "put", "add", "txn"].into_iter();
-    // `has_unknown_values` is true for registers and counters, whose keys each hold one value. A
-    // versioned register counts its writes, and would count the added one.
+    // An added write can set the initial value only if each key holds one value. That is so for
+    // registers and counters, and exactly these have `has_unknown_values`. The exception is a
+    // versioned register: it counts its writes, and would count the added one.
     let holds_one = spec.has_unknown_values() && spec != Spec::VersionedRegister;
     writes.find(|f| holds_one && spec.functions().contains(f))
 }
@@ -164,6 +185,7 @@ struct InitialScan {
     held: BTreeMap<Option<Value>, Value>,
     /// Each key with each value that a client has begun to write to it.
     written: BTreeSet<(Option<Value>, Value)>,
+    /// For each key of a counter, the additions so far.
     added: BTreeMap<Option<Value>, AddedSums>,
     /// The amount that each client is adding.
     adding: BTreeMap<Process, i64>,
@@ -172,17 +194,20 @@ struct InitialScan {
     /// The clients whose current operation began on such a key. That operation cannot find the
     /// initial value, so its completion is ignored.
     late_clients: BTreeSet<Process>,
-    /// True if a read found 0. Many registers begin at 0, and a write of 0 can hide that.
+    /// True if a read found 0. Many registers begin at 0. But if a client also writes 0, the read
+    /// seems explained, and `held` does not get the value.
     found_zero: bool,
+    /// True if a read that could have found an initial value found its key empty.
     found_nil: bool,
-    /// The keys that a delete found, without revealing their value.
+    /// The keys that a delete found before any write. They held some value, but it is not known.
     deleted: BTreeSet<Option<Value>>,
 }
 
-/// The sums added to a key: by the operations that ended, and by all that were tried.
 #[derive(Default)]
 struct AddedSums {
+    /// The sum of the additions that have succeeded.
     ended: i64,
+    /// The sum of the absolute amounts of all additions that have begun.
     tried: i64,
 }
 
@@ -194,10 +219,15 @@ impl InitialScan {
     }
 
     /// Scans the events of registers in their compact, *packed* form. Unpacking is slow, so this
-    /// takes only the operations that matter. For each key, the *early* operations are those that
-    /// began before its first write had ended. The operations that overlap them matter too.
+    /// takes only the operations that matter:
+    ///
+    /// - The *early* operations of a key began before its first write had ended. Only they can find
+    ///   the initial value.
+    /// - An operation that began before the last early one ended may have written the value that an
+    ///   early read found.
     fn of_registers(packed: &PackedHistory) -> InitialScan {
-        // For each key, two positions among the events.
+        // For each key, two positions among the events. `u32::MAX` means that no write has ended.
+        // A `pair` has the positions of one operation, and the pairs come in order of invocation.
         let mut first_write_end = vec![u32::MAX; packed.keys().len()];
         let mut last_early_end = vec![0; packed.keys().len()];
         let mut needed = Vec::new();
@@ -224,29 +254,30 @@ impl InitialScan {
         scan
     }
 
-    /// Scans transactions. Lists have no initial values, so this looks only at registers.
+    /// Scans transactions. Lists have no initial values, so this looks only at registers. A
+    /// transaction consists of *micro-operations*, each of which reads or writes one key.
     fn of_transactions(all: &Transactions) -> InitialScan {
-        let steps = all.txns.iter().zip(0..).flat_map(|(txn, number)| {
+        let micro_ops = all.txns.iter().zip(0..).flat_map(|(txn, number)| {
             all.micros_of(number)
-                .map(move |place| (txn, all.micros[place as usize].key, place))
+                .map(move |position| (txn, all.micros[position as usize].key, position))
         });
-        let steps = steps.filter(|(_, key, _)| !all.is_list(*key));
+        let micro_ops = micro_ops.filter(|(_, key, _)| !all.is_list(*key));
 
+        // For each key and value, the invocation of the first transaction that writes it.
         let mut written_at = HashMap::new();
-        for (txn, key, place) in steps.clone() {
-            if let MicroEffect::Writes(value) = all.does(place) {
+        for (txn, key, position) in micro_ops.clone() {
+            if let MicroEffect::Writes(value) = all.does(position) {
                 written_at.entry((key, value)).or_insert(txn.invoked);
             }
         }
 
         let mut scan = InitialScan::default();
-        for (txn, key, place) in steps {
-            if let MicroEffect::Reads(ReadResult::Value(value)) = all.does(place) {
+        for (txn, key, position) in micro_ops {
+            if let MicroEffect::Reads(ReadResult::Value(value)) = all.does(position) {
                 scan.found_zero |= value.number() == Some(0);
-                if written_at
-                    .get(&(key, value))
-                    .is_none_or(|at| Some(*at) > txn.completed())
-                {
+                let first_write = written_at.get(&(key, value));
+                let is_read_before_write = first_write.is_none_or(|at| Some(*at) > txn.completed());
+                if is_read_before_write {
                     scan.on_read(&Some(all.name(key)), &all.value(value));
                 }
             }
@@ -304,6 +335,7 @@ impl InitialScan {
                 self.overwritten.insert(key.clone());
             }
             ("read" | "get", Kind::Ok, value) => self.on_read(key, value),
+            // A cas may write its new value from its invocation on. Its success shows the old one.
             ("cas", kind, Value::List(both)) if both.len() == 2 => match kind {
                 Kind::Ok => self.on_read(key, &both[0]),
                 _ => self.on_write(key, &both[1]),
@@ -323,12 +355,14 @@ impl InitialScan {
             ("add" | "increment" | "decrement" | "add-and-get" | "get-and-add", kind, value) => {
                 self.on_add(event, kind == Kind::Ok, value);
             }
+            // Any other operation with an argument counts as a write of that argument.
             (_, Kind::Invoke, value) if *value != Value::Null => self.on_write(key, value),
             _ => {}
         }
     }
 
-    /// Records the start or the end of an addition. A returned sum also counts as a read.
+    /// Records the start or the end of an addition. If it returns the counter's value, it also
+    /// counts as a read of the value before the addition.
     fn on_add(&mut self, event: &Event, has_ended: bool, value: &Value) {
         let by = match (value, &*event.f) {
             (Value::Int(by), "add" | "add-and-get" | "get-and-add") => *by,
@@ -341,6 +375,7 @@ impl InitialScan {
             added.tried = added.tried.saturating_add(by.saturating_abs());
             return;
         }
+        // The value of a completion may be the result, so take the amount from the invocation.
         let by = self.adding.remove(&event.process).unwrap_or(by);
         match (value, &*event.f) {
             (Value::Int(result), "get-and-add") => self.on_read(&event.key, &Value::Int(*result)),
@@ -361,15 +396,6 @@ impl InitialScan {
         // No value is less than nil, so the range starts at the key's first entry.
         let mut from_key = self.written.range((key.clone(), Value::Null)..);
         from_key.next().is_some_and(|(written, _)| written == key)
-    }
-
-    /// Returns a value for each key that held one. Any value will do for a key that was only
-    /// deleted.
-    fn into_values(mut self) -> BTreeMap<Option<Value>, Value> {
-        for key in self.deleted {
-            self.held.entry(key).or_insert("(unknown)".into());
-        }
-        self.held
     }
 
     /// Records a read. Its value, less the completed additions, counts as initial unless it was
@@ -397,10 +423,19 @@ impl InitialScan {
             *held = value;
         }
     }
+
+    /// Returns a value for each key that held one. Any value will do for a key that was only
+    /// deleted.
+    fn into_values(mut self) -> BTreeMap<Option<Value>, Value> {
+        for key in self.deleted {
+            self.held.entry(key).or_insert("(unknown)".into());
+        }
+        self.held
+    }
 }
 
-/// Replaces nil in a counter's reads with the counter's initial value, if nil means "initial" in
-/// this file.
+/// Replaces nil in a counter's reads with the counter's initial value, if the history's header says
+/// that nil stands for that value.
 pub fn fill_nil_counts(history: &mut History) {
     // `because` explains a guessed workload, so it is set only for another tool's file. Our own
     // runs already record a missing counter as 0.
@@ -471,7 +506,8 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         let name = checker.name();
         refuse!("{about}, but the history is checked as {name}");
     };
-    // Add no writes if they would be the only operations that succeeded.
+    // Add no writes if they would be the only operations that succeeded. A log that tests nothing
+    // must not seem to have successes.
     if !history.client_events().any(|it| it.kind == Kind::Ok) {
         return Ok(());
     }
@@ -489,7 +525,7 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         })
     };
     let mut writes = Vec::from_iter(held);
-    // For transactions, one transaction writes all keys.
+    // For transactions, one transaction writes all keys. A list is built by appending its elements.
     if f == "txn" {
         let mut micros = Vec::new();
         for (key, value) in writes {

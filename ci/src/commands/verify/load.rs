@@ -1,12 +1,15 @@
-//! Loads a history for `verify`, and chooses its checker (its `Judge`).
+//! Loads a history for `verify`, and chooses its checker (its `Judge`). The entry point is `load`,
+//! below the types:
 //!
-//! ```text
-//! Subject (the files) + Reading (the flags) = FilePrompt ── load ──> InputFile
-//! ```
+//! | type | is |
+//! |---|---|
+//! | `Subject` | the files of one history, with their format |
+//! | `Reading` | the flags that say how to interpret them |
+//! | `FilePrompt` | both of these together: the input of `load` |
+//! | `InputFile` | the loaded history and its checker: the output of `load` |
 //!
-//! An ambiguous file is loaded many times, each time with other flags. If it cannot be loaded at
-//! all without a further flag, the error is an `Unclear`, with a question for the user. The code
-//! calls an `InputFile` a *case*.
+//! An ambiguous file is loaded many times, each time with another reading. If it cannot be loaded
+//! at all without a further flag, the error is an `Unclear`, with a question for the user.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -32,6 +35,7 @@ use crate::commands::input;
 pub struct Subject {
     /// A file, the folder of a run, or several files.
     pub files: Vec<PathBuf>,
+    /// The reader of the history in those files, which knows their format.
     pub log: Log,
 }
 
@@ -55,8 +59,8 @@ pub struct Part {
     pub keys: Vec<Value>,
     /// The number of further broken keys, which were left out to keep the history short.
     pub other_keys: usize,
-    /// True if the whole log raises no question about the keys' initial values. These few keys by
-    /// themselves might raise one, and it must then not be asked.
+    /// True if the whole log has settled the keys' initial values. These few keys by themselves may
+    /// leave those values unclear, but the user must then not be asked about them.
     pub is_initial_known: bool,
 }
 
@@ -135,13 +139,14 @@ impl InputFile {
         }
         let mut history = FilePrompt::new(&self.subject, reading).read()?;
         if let Some(Streamed::Registers(_)) = self.streamed {
-            // Flags may have changed the header.
+            // Flags such as `--initial` were applied to the loaded header, so keep that one.
             history.header = self.history.header.clone();
         }
         Ok(Cow::Owned(history))
     }
 
-    /// Returns whether some operation succeeded with a name and a value that `is_wanted` accepts.
+    /// Returns whether the history has a successful response that `is_wanted` accepts. `is_wanted`
+    /// gets the name of the operation and its value.
     pub fn has_answer(&self, is_wanted: impl Fn(&str, &Value) -> bool) -> bool {
         if let Some(Streamed::Registers(packed)) = &self.streamed {
             let ends = packed.pairs().iter().filter_map(|pair| pair.completed);
@@ -193,10 +198,12 @@ impl<'a> FilePrompt<'a> {
         self.subject.path()
     }
 
+    /// Returns the command line of this reading, for advice to the user.
     pub fn command(&self) -> String {
         self.reading.to_command(&self.subject.files)
     }
 
+    /// Returns the error that asks the user this question about the file.
     pub fn ask(&self, text: &str, answers: impl IntoIterator<Item: Into<Answer>>) -> Unclear {
         Unclear {
             place: self.path().display().to_string(),
@@ -204,12 +211,14 @@ impl<'a> FilePrompt<'a> {
         }
     }
 
+    /// Converts a reader's error into a question for the user, or into a message.
     pub fn explain_error(&self, error: ReadError) -> anyhow::Error {
         match error {
             ReadError::Unclear(place, question) => Unclear { place, question }.into(),
             ReadError::Failed(error) => {
-                let guessed = self.reading.from.is_none().then(|| self.subject.format());
-                input::explain_error(error, guessed)
+                // Without `--from`, the format was guessed, and the guess may be the cause.
+                let guessed_format = self.reading.from.is_none().then(|| self.subject.format());
+                input::explain_error(error, guessed_format)
             }
         }
     }
@@ -226,30 +235,30 @@ pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
     let reading = prompt.reading;
     let programs = own::programs(prompt.subject.file(), reading)?;
     // `judge_alone` is true if the user's model or checker needs no built-in checker next to it.
-    let mut case = match programs.filter(|it| own::judge_alone(it, reading)) {
+    let mut loaded = match programs.filter(|it| own::judge_alone(it, reading)) {
         Some(programs) => {
             own::define_operations(programs, &mut prompt.options.meanings);
             load_own_history(&prompt, programs)?
         }
         // Try the streaming readers, which save memory. Each returns `None` for a file that it
         // cannot handle. The reader of registers is not used together with a user's programs.
-        None if let Some(case) = transactions::read(&prompt)? => case,
+        None if let Some(loaded) = transactions::read(&prompt)? => loaded,
         None if programs.is_none()
-            && let Some(case) = registers::read(&prompt)? =>
+            && let Some(loaded) = registers::read(&prompt)? =>
         {
-            case
+            loaded
         }
         None => load_history(&prompt)?,
     };
 
-    case.programs = programs;
+    loaded.programs = programs;
     // A file of transactions without times cannot be checked at a level that needs them.
-    transactions::adapt_level(&mut case, reading)?;
+    transactions::adapt_level(&mut loaded, reading)?;
     // With `--own-writes-unseen`, a transaction's reads do not see its own writes.
     if reading.own_writes_unseen {
-        transactions::put_reads_first(&mut case);
+        transactions::put_reads_first(&mut loaded);
     }
-    Ok(case)
+    Ok(loaded)
 }
 
 /// Loads a history whose operations only the user's programs know.
@@ -263,6 +272,7 @@ fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Resu
     // `because` is the reason for a guessed workload. The user's programs define the object, so no
     // guess applies.
     history.because = None;
+    // Apply the flags about values, such as `--initial`, to the history and the checker.
     let judge = prompt.reading.apply(programs.judge(), &mut history)?;
     Ok(InputFile::new(prompt.subject, history, judge))
 }
@@ -272,6 +282,7 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let (subject, reading) = (prompt.subject, prompt.reading);
     let mut history = prompt.read()?;
     infer_spec::order_events(&mut history, prompt)?;
+    // With `--as-numbers`, this turns "1" into 1. Otherwise it warns if both occur.
     infer_spec::unify_numbers(&mut history, reading.as_numbers);
     // An operation that returns the size of a whole store cannot be checked, and must be left out.
     infer_spec::ask_about_size(&history, prompt)?;
@@ -290,6 +301,7 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
         );
     }
 
+    // Apply the flags about values, such as `--initial`, to the history and the checker.
     let judge = reading.apply(judge, &mut history)?;
     let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
     if is_semaphore && history.header.initial == Value::Null {
@@ -333,15 +345,16 @@ fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<J
         return Ok(Judge::Tests);
     }
     own::require_programs(history, prompt)?;
-    let test = JepsenTest::of_history(prompt.path());
+    // The folder of a Jepsen or Maelstrom test may say what that test has checked.
+    let jepsen_test = JepsenTest::of_history(prompt.path());
     // Maelstrom's sets and counters promise only that their replicas agree in the end.
-    if let Some(checker) = test.converging_checker(history) {
+    if let Some(checker) = jepsen_test.converging_checker(history) {
         return Ok(Judge::History(checker));
     }
 
     let judge = infer_spec::infer_judge(history, prompt)?;
     if matches!(judge, Judge::History(Checker::Level(_)))
-        && let Some(level) = test.level(history)
+        && let Some(level) = jepsen_test.level(history)
     {
         return Ok(Judge::History(Checker::Level(level)));
     }

@@ -10,6 +10,9 @@
 //! read      {a: 7}                        {a: 7, (outside): 9}
 //! ```
 //!
+//! The outside account begins with enough for every transfer, so that it is never overdrawn. Here
+//! that is 6, because the invocation and the completion each count the amount.
+//!
 //! The total is then always right. The check still tests that some order of the transfers explains
 //! the balance of each real account.
 
@@ -29,7 +32,7 @@ pub fn add_to_reads(history: &mut History) {
     }
     for event in &mut history.events {
         match (&*event.f, event.kind, &mut event.value) {
-            ("read", Kind::Ok, Value::Map(all)) => balances.push(all),
+            ("read", Kind::Ok, Value::Map(accounts)) => balances.push(accounts),
             ("transfer", _, Value::Map(fields)) => transfer_fields.extend(fields),
             _ => {}
         }
@@ -37,14 +40,14 @@ pub fn add_to_reads(history: &mut History) {
 
     let shown: BTreeSet<&String> = balances.iter().flat_map(|it| it.keys()).collect();
     let amounts = transfer_fields.iter().filter(|(name, _)| *name == "amount");
-    let transferred = sum(amounts.map(|(_, amount)| &**amount));
+    let amounts_sum = sum(amounts.map(|(_, amount)| &**amount));
     let mut unread_accounts = transfer_fields;
     unread_accounts.retain(|(name, account)| {
         matches!(name.as_str(), "from" | "to") && !shown.contains(&account.to_text())
     });
 
-    // `because` explains a guessed workload, so it is set only for another tool's file. Our own
-    // runs read every account, and their histories are left as they are.
+    // Our own runs read every account, and their histories are left as they are. They name their
+    // workload. For another tool's file it is guessed, and `because` has the reason for the guess.
     let is_foreign = history.because.is_some();
     if !is_foreign || shown.is_empty() || unread_accounts.is_empty() {
         return;
@@ -56,11 +59,12 @@ pub fn add_to_reads(history: &mut History) {
     for (_, account) in unread_accounts {
         *account = OUTSIDE.into();
     }
-    // Give the outside account enough for every transfer.
-    let total = transferred.saturating_add(sum(balances[0].values()));
-    for all in balances {
-        let rest = total.saturating_sub(sum(all.values()));
-        all.insert(OUTSIDE.to_owned(), rest.into());
+
+    // `balances[0]` has the initial balances, or else the first read.
+    let total = amounts_sum.saturating_add(sum(balances[0].values()));
+    for accounts in balances {
+        let rest = total.saturating_sub(sum(accounts.values()));
+        accounts.insert(OUTSIDE.to_owned(), rest.into());
     }
 }
 

@@ -11,6 +11,9 @@
 //! | check it | `check_model`, `count_operations`, `judge_executions`, `run_check` |
 //! | write the report | `add_check`, `doubt_lost_fields` |
 //!
+//! `run_check` and `add_check` are about the user's checker. `check_model` only asks whether the
+//! model itself has failed.
+//!
 //! A `Reading` holds the flags, and an `InputFile` is the loaded history.
 
 use std::collections::BTreeSet;
@@ -50,7 +53,8 @@ pub fn programs(file: &Path, reading: &Reading) -> anyhow::Result<Option<&'stati
     Ok(programs)
 }
 
-/// Adds advice to the error of a program that is a run's copy and lacks a file.
+/// Adds advice to the error of a program that ran from a run's folder. That copy may lack a file
+/// which the original used.
 fn with_advice(error: anyhow::Error, file: &Path, reading: &Reading) -> anyhow::Error {
     if !reading.trust || !is_usage(&error) {
         return error;
@@ -113,7 +117,8 @@ fn words_of(flag: &str, text: &str) -> anyhow::Result<Vec<String>> {
 
     let mut words = shell_words(text);
     words.retain(|word| !word.is_empty());
-    if words.len() < 2 && (text.contains(['.', '/']) || path.is_dir() || words.is_empty()) {
+    // A single word can be a program on the `PATH`. One like `model.py` was meant as a file.
+    if words.is_empty() || (words.len() == 1 && (text.contains(['.', '/']) || path.is_dir())) {
         refuse!(
             "{flag} {text}: no such file; expected a source file, a program, or a command in quotes"
         );
@@ -121,13 +126,14 @@ fn words_of(flag: &str, text: &str) -> anyhow::Result<Vec<String>> {
     Ok(words)
 }
 
+/// Returns the command that runs a file, with the interpreter that its extension calls for.
 fn words_for_file(path: &Path) -> Vec<String> {
     let file = path.to_string_lossy();
     let folder = path.parent().unwrap_or(path).to_string_lossy();
 
     let words: &[&str] = match path.extension().and_then(|it| it.to_str()) {
         Some("py") => &["python3", &file],
-        Some("js" | "mjs" | "cjs" | "ts" | "mts") if !is_script(path) => &["node", &file],
+        Some("js" | "mjs" | "cjs" | "ts" | "mts") if !has_shebang(path) => &["node", &file],
         // Go finds the module, and the other files of the package, by the folder.
         Some("go") => &["go", "run", "-C", &folder, "."],
         _ => &[&file],
@@ -136,7 +142,7 @@ fn words_for_file(path: &Path) -> Vec<String> {
 }
 
 /// Returns whether the file names its own interpreter, which need not be Node.js.
-fn is_script(path: &Path) -> bool {
+fn has_shebang(path: &Path) -> bool {
     std::fs::read(path).is_ok_and(|text| text.starts_with(b"#!"))
 }
 
@@ -254,7 +260,8 @@ pub fn judge_executions(
 
 /// Adds the verdict that the run itself recorded, if the history is the folder of a run.
 fn add_verdict_of_run(report: FileReport, reading: &Reading) -> FileReport {
-    // This would describe a violation without a sentence. Every violation here has one.
+    // The comparison uses this text only if the report lacks a sentence about its violation. The
+    // reports in this file always have one.
     let fallback_sentence = "";
     recorded::compare_with_run(report, fallback_sentence, reading)
 }
@@ -335,7 +342,8 @@ pub fn add_check(input: &InputFile, check: Option<Check>, report: &mut FileRepor
         report.again = None;
     }
 
-    // The comparison with the run was made before this checker's verdict was added.
+    // The report may say that its verdict differs from the one that the run recorded. With the
+    // checker's result, the two may agree after all.
     if let Some(run) = report
         .recorded
         .as_mut()

@@ -6,8 +6,12 @@
 //!
 //! 1. Load the files (the `Subject`) with the user's own flags.
 //! 2. Check that reading, and every other one that the answers lead to. These are the *candidates*.
-//! 3. Resolve the candidates into `ways`: the readings that make a difference, with their verdicts.
-//! 4. If all ways agree, explain one of them. Otherwise the verdict is unknown, and lists the ways.
+//! 3. Drop the questions whose answers do not change the verdict. The readings that remain are the
+//!    `ways`.
+//! 4. If all ways agree, report one of them. Otherwise the verdict is unknown, and lists the ways.
+//!
+//! For example, a file is invalid with `--nil initial` and valid with `--nil unknown`, whatever its
+//! initial values are. That makes two ways, and the user gets the command for each.
 
 use std::path::PathBuf;
 
@@ -46,9 +50,10 @@ impl FirstReading {
         }
     }
 
+    /// Checks the history, and returns its report. `page` says where to write an HTML report.
     pub fn judge(self, reading: &Reading, page: Option<&PageTarget>) -> anyhow::Result<FileReport> {
-        let judged =
-            (self.read).and_then(|(subject, loaded)| judge(&subject, loaded, reading, page));
+        let judged = (self.read)
+            .and_then(|(subject, loaded)| check_all_readings(&subject, loaded, reading, page));
         judged.or_else(|error| match reading_limit(&error) {
             // Time or memory ran out while the file was parsed. That is a verdict, not an error.
             Some(limit) => Ok(FileReport::cut_short(&self.files, limit, reading)),
@@ -57,7 +62,8 @@ impl FirstReading {
     }
 }
 
-fn judge(
+/// Carries out steps 2 to 4. `reading` has the user's own flags, and `loaded` is their result.
+fn check_all_readings(
     subject: &Subject,
     loaded: anyhow::Result<InputFile>,
     reading: &Reading,
@@ -78,11 +84,12 @@ fn judge(
     // If the readings disagree, the verdict is unknown, and its reason lists them.
     let Some(settled) = &resolution.settled else {
         let reason = match &unclear {
-            Some(unclear) => ask(unclear, &resolution, &command)?,
-            None => describe_dependence(&resolution, &command),
+            Some(unclear) => reason_if_unanswered(unclear, &resolution, &command)?,
+            None => reason_if_answers_disagree(&resolution, &command),
         };
         // The report is built on the first candidate that has a verdict. There is one: either the
-        // user's own reading, or else an answer, since `ask` fails if no answer has a verdict.
+        // user's own reading, or else an answer, since `reason_if_unanswered` fails if no answer
+        // has a verdict.
         let (_, mut checked) = candidates.first.take().expect("some way has a verdict");
         checked.make_unknown(reason);
         checked.report.readings = resolution.readings();
@@ -96,24 +103,30 @@ fn judge(
         return Ok(report);
     };
 
-    // The readings agree. Of invalid ones, `best` is the one whose violation comes latest.
+    // The readings agree. Of invalid ones, `best` is the one whose violation comes latest, because
+    // a wrong reading tends to fail early, on something that is not the real bug.
     let checked = candidates.take_checked(settled.best)?;
     if checked.report.verdict == Conclusion::Invalid {
         notice.give(&checked.case);
     }
     let mut report = explain(checked, &candidates.all[settled.best].reading, page)?;
-    report.warning = add_before(settled.remark.clone(), "; ", report.warning);
+    report.warning = join_optional(settled.remark.clone(), "; ", report.warning);
     if let Some(unclear) = unclear {
-        let answer = describe_answer(&unclear, &resolution, settled);
-        report.warning = add_before(Some(answer), " Also, ", report.warning);
+        let answer = warning_about_question(&unclear, &resolution, settled);
+        report.warning = join_optional(Some(answer), " Also, ", report.warning);
         report.because = None;
     }
     Ok(report)
 }
 
-/// Returns the reason for an unknown verdict when a file can be read in several ways. Fails if the
-/// listed answers are only guesses among many possible ones, or if none could be checked.
-fn ask(unclear: &Unclear, resolution: &Resolution, command: &str) -> anyhow::Result<String> {
+/// Returns the reason for an unknown verdict if the user's own reading could not be checked: its
+/// question, and a command for each way. Fails with a usage error if the answers are only guesses
+/// among many possible ones, if there are fewer than two, or if none has a verdict.
+fn reason_if_unanswered(
+    unclear: &Unclear,
+    resolution: &Resolution,
+    command: &str,
+) -> anyhow::Result<String> {
     let question = &unclear.question;
     let more = match resolution.has_further_answers(question) {
         true => " Each line also answers the questions that would follow.",
@@ -128,14 +141,18 @@ fn ask(unclear: &Unclear, resolution: &Resolution, command: &str) -> anyhow::Res
     Ok(format!("{}{more}{lines}", question.topic))
 }
 
-fn describe_dependence(resolution: &Resolution, command: &str) -> String {
+/// Returns the reason for an unknown verdict if the user's own reading has a verdict, but other
+/// answers give another.
+fn reason_if_answers_disagree(resolution: &Resolution, command: &str) -> String {
     let lines = resolution.command_lines(command);
     let colon = if lines.is_empty() { "" } else { ":" };
     let topics = resolution.topics.join("; and on ");
     format!("it depends on {topics}{colon}{lines}")
 }
 
-fn describe_answer(unclear: &Unclear, resolution: &Resolution, settled: &Settled) -> String {
+/// Returns the warning for a file that raised a question, but got a verdict without the user's
+/// answer.
+fn warning_about_question(unclear: &Unclear, resolution: &Resolution, settled: &Settled) -> String {
     let asked = &unclear.question.topic;
     match resolution.ways.len() {
         1 => format!("{asked} Only {} fits.", settled.answer),
@@ -144,6 +161,6 @@ fn describe_answer(unclear: &Unclear, resolution: &Resolution, settled: &Settled
 }
 
 /// Joins two optional texts with `separator`.
-fn add_before(first: Option<String>, separator: &str, rest: Option<String>) -> Option<String> {
+fn join_optional(first: Option<String>, separator: &str, rest: Option<String>) -> Option<String> {
     Some(joined(first.iter().chain(&rest), separator)).filter(|it| !it.is_empty())
 }

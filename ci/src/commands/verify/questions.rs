@@ -27,13 +27,14 @@ const FINAL_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns all questions on which the verdict of `checked` may depend.
 pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
+    let mut questions = Vec::new();
     // The check itself may have raised a question, about the order of calls with equal times.
-    let mut questions = Vec::from_iter(checked.question.clone());
-    // That question may have an answer that no flag expresses, namely that the times are rounded.
-    // It then lists only its other answer, so there is nothing else to try. Mark it as open-ended,
-    // which makes `verify` ask the user in any case.
-    for question in &mut questions {
+    if let Some(mut question) = checked.question.clone() {
+        // One possible answer, that the times are rounded, has no flag and so is not listed. If
+        // that leaves a single answer, `verify` has no verdicts to compare. An *open-ended*
+        // question makes it ask the user anyway.
         question.is_open_ended |= question.answers.len() < 2;
+        questions.push(question);
     }
 
     if let Judge::History(checker) = checked.case.judge
@@ -50,7 +51,7 @@ pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
 ///
 /// 1. which reads of a set or a counter must be right;
 /// 2. the meaning of nil, and the keys' initial values;
-/// 3. the meaning of two kinds of field;
+/// 3. the meaning of a field with request ids, or with numbers that appends returned;
 /// 4. whatever the file's reader had to guess.
 ///
 /// The first two can only excuse a violation, so a valid history does not raise them.
@@ -64,9 +65,11 @@ pub fn open_questions(
     let (history, mut questions) = (&case.history, Vec::new());
     let is_one_of = |specs: &[Spec]| specs.iter().any(|it| checker == Checker::Order(*it));
 
-    // A *converging* set or counter must be right only in its final reads. This question must come
-    // first. An answer is tried together with the first answers to all earlier questions, and the
-    // checker of a converging object would refuse an `--initial` among them.
+    // A *converging* set or counter must be right only in its final reads.
+    //
+    // This question must come first. When `verify` tries an answer, it also passes the first answer
+    // of each earlier question. After the question about initial values, `--spec converging-set`
+    // would thus come with an `--initial`, which that checker refuses.
     let may_converge = reading.spec.is_none() && is_one_of(&[Counter, Set]);
     if !is_valid && may_converge && has_final_reads(history) {
         let topic = "whether every read must be up to date, or only the final ones";
@@ -83,8 +86,8 @@ pub fn open_questions(
     // A user who names the format with `--from` gets that format's usual meanings.
     let has_named_format = reading.from.is_some();
     if !is_valid && !has_fixed_meanings && !has_named_format {
-        let is_register = is_one_of(&[Register, CasRegister, Kv, Counter]);
-        if reading.nil.is_none() && is_register && has_unclear_nil(case) {
+        let reads_single_values = is_one_of(&[Register, CasRegister, Kv, Counter]);
+        if reading.nil.is_none() && reads_single_values && has_unclear_nil(case) {
             let topic = "whether a read of nil found an empty key (initial), or says nothing of the \
                          value, as in Knossos (unknown)";
             questions.push(Question::new(

@@ -42,16 +42,20 @@ pub struct Reading {
     pub trust: bool,
     /// For k-atomicity, the number of newest values that a read may return.
     pub staleness: Option<NonZeroUsize>,
+    /// True if the accounts of a bank may be overdrawn.
     pub negative_balances: bool,
+    /// The algorithm that searches for a linearization.
     pub engine: Option<Engine>,
 
+    /// The format of the file.
     pub from: Option<Format>,
     /// The meaning of a read of nil.
     pub nil: Option<Nil>,
+    /// The meaning of a failed cas: it either proves nothing, or has read another value.
     pub failed_cas: Option<FailedCas>,
     /// The values that the keys held before the history.
     pub initial: Option<InitialArg>,
-    /// Says if the order of the lines is the real one, or that of their times.
+    /// The order in which the events really happened: that of the lines, or that of their times.
     pub order: Option<RealOrder>,
     /// The meanings of the file's words, from `--field`, `--op`, `--outcome` and
     /// `--repeated-lines`. The user's flags and the answers to questions have the same form, so
@@ -92,8 +96,8 @@ impl Reading {
         reading
     }
 
-    /// Returns whether all flags of `answer` are about the words of a file, and have already been
-    /// given.
+    /// Returns whether `words` already has all flags of `answer`. Such an answer would only give
+    /// this reading again.
     pub fn has_words(&self, answer: &Answer) -> bool {
         let mut choices = answer.choices.iter();
         !answer.choices.is_empty() && choices.all(|it| self.words.choices.contains(it))
@@ -115,42 +119,11 @@ impl Reading {
             Judge::History(checker) => (Some(checker), None),
             Judge::Detection | Judge::OwnCheck | Judge::Tests | Judge::Properties => (None, None),
         };
-        let is_level = matches!(checker, Some(Checker::Level(_)));
-        let is_bank = matches!(checker, Some(Checker::Bank { .. }));
-        let is_txn = is_level || spec == Some(Spec::MultiRegister);
-        let has_keys =
-            is_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
-        // k-atomicity allows stale reads, up to a limit.
-        let is_stale = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
-        let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
-        let is_unknown = self.nil == Some(Nil::Unknown);
-        let has_conditions = spec.is_some_and(Spec::has_conditions);
-        let misplaced = match self {
-            _ if self.staleness.is_some() && !is_stale => "--staleness is about k-atomicity",
-            _ if self.negative_balances && !is_bank => "--negative-balances is about banks",
-            _ if self.engine.is_some() && spec.is_none() => {
-                "--check-engine is about the search for an order"
-            }
-            _ if self.certificate.is_some() && !is_level => "--certificate is about transactions",
-            _ if self.own_writes_unseen && !is_txn => "--own-writes-unseen is about transactions",
-            _ if self.nil.is_some() && !has_keys => "--nil is about reads of single keys",
-            _ if is_unknown && !may_be_unknown => {
-                "--nil unknown is about values that a read returns"
-            }
-            _ if self.failed_cas.is_some() && !has_conditions => {
-                "--failed-cas is about conditional operations such as cas"
-            }
-            _ if self.initial.is_some() && !has_keys && !is_bank => {
-                "--initial is about initial values"
-            }
-            _ => "",
-        };
-        if !misplaced.is_empty() {
+        if let Some(misplaced) = self.find_misplaced_flag(checker, spec) {
             let name = judge.name();
             refuse!("{misplaced}, but the history is checked as {name}");
         }
 
-        // All flags fit, so apply them to the checker and to the history.
         match &mut judge {
             Judge::History(Checker::Weaker { staleness, .. }) => {
                 *staleness = self.staleness.map_or(*staleness, NonZeroUsize::get);
@@ -160,24 +133,68 @@ impl Reading {
             }
             _ => {}
         }
+
         history.header.failed_cas = self.failed_cas.unwrap_or(history.header.failed_cas);
         if let (Some(initial), Some(checker)) = (&self.initial, checker) {
             initial_values::apply(history, initial, checker)?;
         }
         // A counter that nobody has changed may be read as nil. Treat that as its initial value.
-        if spec == Some(Spec::Counter) && !is_unknown {
+        if spec == Some(Spec::Counter) && self.nil != Some(Nil::Unknown) {
             initial_values::fill_nil_counts(history);
         }
         Ok(judge)
     }
 
-    /// Returns whether flags change the events of a file after they are read, or add some.
+    /// Describes the first flag that does not apply to the built-in `checker`, which is `None` if
+    /// the history is checked in another way. `spec` is set if it checks linearizability.
+    fn find_misplaced_flag(
+        &self,
+        checker: Option<Checker>,
+        spec: Option<Spec>,
+    ) -> Option<&'static str> {
+        let is_isolation_level = matches!(checker, Some(Checker::Level(_)));
+        let is_bank = matches!(checker, Some(Checker::Bank { .. }));
+        let is_txn = is_isolation_level || spec == Some(Spec::MultiRegister);
+        let has_keys =
+            is_isolation_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
+        let is_k_atomicity = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
+        let allows_nil_unknown = spec.is_none_or(Spec::has_unknown_values);
+        let is_nil_unknown = self.nil == Some(Nil::Unknown);
+        let has_conditions = spec.is_some_and(Spec::has_conditions);
+        let misplaced = match self {
+            _ if self.staleness.is_some() && !is_k_atomicity => "--staleness is about k-atomicity",
+            _ if self.negative_balances && !is_bank => "--negative-balances is about banks",
+            _ if self.engine.is_some() && spec.is_none() => {
+                "--check-engine is about the search for an order"
+            }
+            _ if self.certificate.is_some() && !is_isolation_level => {
+                "--certificate is about transactions"
+            }
+            _ if self.own_writes_unseen && !is_txn => "--own-writes-unseen is about transactions",
+            _ if self.nil.is_some() && !has_keys => "--nil is about reads of single keys",
+            _ if is_nil_unknown && !allows_nil_unknown => {
+                "--nil unknown is about values that a read returns"
+            }
+            _ if self.failed_cas.is_some() && !has_conditions => {
+                "--failed-cas is about conditional operations such as cas"
+            }
+            _ if self.initial.is_some() && !has_keys && !is_bank => {
+                "--initial is about initial values"
+            }
+            _ => return None,
+        };
+        Some(misplaced)
+    }
+
+    /// Returns whether flags change the events of a file after they are read, or add some. The file
+    /// then cannot be checked while it is read, and no other reading can lend its history.
     pub fn changes_events(&self) -> bool {
         self.order.is_some()
             || self.as_numbers
             || self.initial.as_ref().is_some_and(InitialArg::adds_writes)
     }
 
+    /// Returns the time limit.
     pub fn time(&self) -> Duration {
         self.timeout.map_or(TIMEOUT, |time| time.0)
     }

@@ -1,6 +1,12 @@
-//! Compares the verdict of `verify` with the one that a run recorded. They can differ, because
-//! `verify` sees only the history, and the run had further checkers. A *check* here is the result
-//! of one checker.
+//! Compares the verdict of `verify` with the one that a run recorded, when `verify` gets the folder
+//! of a run. They can differ, because `verify` sees only the history, and the run had further
+//! checkers. A *check* here is the result of one checker.
+//!
+//! The run's record can also change the verdict of `verify`:
+//!
+//! - A violation is *excused*, and becomes unknown, if the run had faults beyond the contract.
+//! - A valid history becomes unknown if it has another number of operations than the run counted.
+//! - `add_durability` repeats the run's check for lost writes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -101,8 +107,8 @@ pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) 
     let Some(run) = &report.recorded else {
         return report;
     };
-    let seen = report.says.as_deref().unwrap_or(about);
-    run.excuse(&mut report.verdict, &mut report.reason, seen);
+    let violation = report.says.as_deref().unwrap_or(about);
+    run.excuse(&mut report.verdict, &mut report.reason, violation);
     // A history that lacks some of the run's operations cannot be called valid.
     let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
     // `--initial` may put a write for each key before the history, which changes the number of
@@ -121,18 +127,20 @@ pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) 
     report
 }
 
+/// Returns whether a check looks only at the history, so that `verify` can repeat it.
 fn is_of_history(check: &RecordedCheck) -> bool {
     Checker::is_checker(&check.checker)
         || [detection::NAME, DURABILITY].contains(&check.checker.as_str())
 }
 
 impl RecordedRun {
-    fn read(folder: &Path, now: Conclusion) -> Option<RecordedRun> {
+    /// Reads a run's verdict, and notes how it differs from `verified`, the verdict of `verify`.
+    fn read(folder: &Path, verified: Conclusion) -> Option<RecordedRun> {
         let path = folder.join(VERDICT);
         let (at, text) = (path.display(), fs::read_to_string(&path));
         let warning = match text.map(|text| serde_json::from_str::<RecordedRun>(&text)) {
             Ok(Ok(run)) => {
-                let differs = run.difference(run.excused(now));
+                let differs = run.difference(run.excused(verified));
                 return Some(RecordedRun { differs, ..run });
             }
             Ok(Err(it)) => format!(
@@ -152,23 +160,24 @@ impl RecordedRun {
     fn excused(&self, verdict: Conclusion) -> Conclusion {
         // If the run itself reported the violation, it stands: the run knows whether it came before
         // the first such fault.
-        let has_accused = self.verdict == Conclusion::Invalid
+        let run_reported_it = self.verdict == Conclusion::Invalid
             && self
                 .checks_of_history()
                 .any(|it| it.verdict == Conclusion::Invalid);
         match verdict {
-            Conclusion::Invalid if !self.beyond_contract.is_empty() && !has_accused => {
+            Conclusion::Invalid if !self.beyond_contract.is_empty() && !run_reported_it => {
                 Conclusion::Unknown
             }
             verdict => verdict,
         }
     }
 
-    fn excuse(&self, verdict: &mut Conclusion, reason: &mut Option<String>, seen: &str) {
+    /// Applies `excused` to a verdict. If that changes it, the reason quotes the `violation`.
+    fn excuse(&self, verdict: &mut Conclusion, reason: &mut Option<String>, violation: &str) {
         if self.excused(*verdict) != *verdict {
             *verdict = self.excused(*verdict);
             let faults = self.beyond_contract.join(",");
-            *reason = Some(beyond_contract_reason(seen, &self.system, &faults));
+            *reason = Some(beyond_contract_reason(violation, &self.system, &faults));
         }
     }
 
@@ -176,17 +185,17 @@ impl RecordedRun {
         self.checks.iter().filter(|check| is_of_history(check))
     }
 
-    /// Describes how the run's verdict differs from `now`, if it does.
-    fn difference(&self, now: Conclusion) -> Option<String> {
+    /// Describes how the run's verdict differs from `verified`, if it does.
+    fn difference(&self, verified: Conclusion) -> Option<String> {
         if let Some(check) = self.checks_of_history().max_by_key(|it| it.verdict)
-            && check.verdict != now
+            && check.verdict != verified
         {
             let then = check.verdict;
             return Some(format!(
-                "the run itself found its history {then}, but this check says {now}"
+                "the run itself found its history {then}, but this check says {verified}"
             ));
         }
-        if self.verdict == now {
+        if self.verdict == verified {
             return None;
         }
         let not_valid =

@@ -15,11 +15,13 @@ use super::load::{FilePrompt, InputFile, Subject, judge_for};
 use super::reading::Reading;
 
 /// Reads a file whose objects are registers. An overnight run has tens of millions of operations,
-/// so the events are packed. `request` has the file and its reading. Returns `None` if the check
-/// needs the whole history.
+/// so the events are packed. `request` has the file and its reading.
+///
+/// Returns `None` if the check needs the whole history. That can turn out at three points: from the
+/// flags, from the file's header, or from its operations once they are packed.
 pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
-    let asked = request.reading.checker();
-    let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
+    let requested_checker = request.reading.checker();
+    let is_other_object = requested_checker.is_some_and(|it| register_spec(it).is_none());
     // Some flags, such as `--order`, change the events after they are read. That needs the whole
     // history.
     if request.reading.changes_events() || is_other_object {
@@ -27,7 +29,7 @@ pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     }
 
     let is_wanted = |header: &Header| {
-        let checker = asked.or_else(|| usual_checker(&header.workload));
+        let checker = requested_checker.or_else(|| usual_checker(&header.workload));
         // The file must give the real-time order of all events, not just the order within each
         // client.
         header.order == Order::Time && checker.and_then(register_spec).is_some()
@@ -37,6 +39,8 @@ pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
         return Ok(None);
     };
 
+    // Choose the checker for good. Its specification must be that of a register, and must have
+    // every operation in the file.
     let judge = judge_for(&mut packed.outline, request)?;
     let spec = match judge {
         Judge::History(checker) => register_spec(checker),
@@ -57,16 +61,20 @@ pub fn reinterpret(input: &InputFile, first: &Reading, reading: &Reading) -> Opt
     };
     // `words` are the flags that say what the file's fields and operations are called.
     let is_parsed_alike = reading.spec == first.spec && reading.words == first.words;
-    // Where equal times leave the order of calls open, every reading begins with a guessed order.
-    // To explain a violation, the module `ties` may have loaded `input` again without that guess.
+    // Equal times can leave the order of a client's calls open. Every reading must then begin with
+    // a guessed order. But to explain a violation, the module `ties` may have loaded `input` again
+    // without that guess, and those events are of no use here.
     let order = &input.history.open_order;
-    let is_in_other_order = order.tied_clients > 0 && !order.is_guessed;
-    if reading.changes_events() || !is_parsed_alike || is_in_other_order {
+    let has_ties = order.tied_clients > 0;
+    let lacks_guess = has_ties && !order.is_guessed;
+    if reading.changes_events() || !is_parsed_alike || lacks_guess {
         return None;
     }
     to_input(&input.subject, (**packed).clone(), input.judge, reading).ok()
 }
 
+/// Applies the flags of `reading` to the header and the checker, and wraps the packed events for
+/// the check.
 fn to_input(
     subject: &Subject,
     mut packed: PackedHistory,

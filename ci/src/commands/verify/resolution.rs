@@ -15,7 +15,9 @@
 //! no question matters, there is only one verdict, and the result is *settled*.
 //!
 //! The tree is resolved from its leaves to its root. A candidate that has a verdict assumed the
-//! first (*usual*) answer to each of its questions.
+//! first (*usual*) answer to each of its questions. `resolve` visits the candidates, and hands each
+//! to `resolve_with_verdict` or `resolve_without_verdict`. The methods of `Resolution` at the end
+//! of the file format the result.
 
 use std::cmp::Reverse;
 
@@ -32,6 +34,7 @@ const LINES_MAX: usize = 6;
 /// The combined result of a candidate, and of all candidates that answer its questions or theirs.
 #[derive(Default)]
 pub struct Resolution {
+    /// The ways to read the file. There is at least one.
     pub ways: Vec<Way>,
     /// The questions on which the verdict depends.
     pub topics: Vec<String>,
@@ -59,14 +62,16 @@ pub struct Settled {
     /// The answers without which the file cannot be read.
     pub answer: Answer,
     verdict: Conclusion,
-    /// The extent to which the best candidate explains the history. Higher is better.
+    /// The position of the best candidate's violation: 0 at the end of the history, and -100 if 100
+    /// events follow. `None` if that position is unknown, or there is no violation.
     reach: Option<i64>,
     /// A note on why that candidate is reported, or on which other one shows more.
     pub remark: Option<String>,
 }
 
-/// One answer to a question, with the combined result of its candidate and all candidates below it.
-struct Answered<'a> {
+/// A branch of the tree: one answer to a question, with the combined result of its candidate and
+/// all candidates below it.
+struct Branch<'a> {
     answer: &'a Answer,
     resolution: Resolution,
 }
@@ -78,6 +83,7 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
     // flags the file cannot be read. Its result is that error.
     let mut results: Vec<Option<anyhow::Result<Resolution>>> = Vec::new();
     for candidate in candidates.iter_mut() {
+        // An error cannot be cloned, so take the finding out, and put any other kind back.
         let finding = std::mem::replace(&mut candidate.finding, Finding::Skipped);
         results.push(match finding {
             Finding::Misfit(error) => Some(Err(error)),
@@ -93,8 +99,10 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
     for (position, candidate) in candidates.iter().enumerate().rev() {
         let mut answers_to = |question: usize| {
             let later = candidates.iter().zip(&mut results).skip(position);
-            let own = later.filter(|(it, _)| it.origin == Some((position, question)));
-            keep_fitting_answers(own.filter_map(|(it, result)| Some((&it.answer, result.take()?))))
+            let children = later.filter(|(it, _)| it.origin == Some((position, question)));
+            keep_fitting_answers(
+                children.filter_map(|(it, result)| Some((&it.answer, result.take()?))),
+            )
         };
 
         let result = match &candidate.finding {
@@ -107,6 +115,7 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
             }
             Finding::Checked(summary) => {
                 let answers = (0..summary.questions.len()).map(answers_to);
+                // The usual answer fits the file, so it is no error if none of the others does.
                 let answers = answers.map(Result::unwrap_or_default).collect();
                 Ok(resolve_with_verdict(position, summary, answers))
             }
@@ -121,11 +130,11 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
 /// Leaves out the answers that do not fit the file, and fails if none does.
 fn keep_fitting_answers<'a>(
     results: impl Iterator<Item = (&'a Answer, anyhow::Result<Resolution>)>,
-) -> anyhow::Result<Vec<Answered<'a>>> {
+) -> anyhow::Result<Vec<Branch<'a>>> {
     let (mut fitting, mut misfit) = (Vec::new(), None);
     for (answer, result) in results {
         match result {
-            Ok(resolution) => fitting.push(Answered { answer, resolution }),
+            Ok(resolution) => fitting.push(Branch { answer, resolution }),
             Err(error) => misfit = misfit.or(Some(error)),
         }
     }
@@ -137,20 +146,21 @@ fn keep_fitting_answers<'a>(
 
 /// Returns the result of a candidate that cannot be checked without an answer. Each answer is a
 /// way, and the result is settled only if they all agree.
-fn resolve_without_verdict(question: &Question, answers: &[Answered<'_>]) -> Resolution {
+fn resolve_without_verdict(question: &Question, answers: &[Branch<'_>]) -> Resolution {
     if answers.is_empty() {
         return Resolution::of_way(None, None);
     }
     Resolution {
-        ways: answers.iter().flat_map(Answered::ways).collect(),
+        ways: answers.iter().flat_map(Branch::ways).collect(),
         // The caller shows this question itself, so no topic is needed.
         topics: Vec::new(),
         settled: find_agreement(question, answers),
     }
 }
 
-/// Returns the answer that explains the most, if all answers have the same verdict.
-fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settled> {
+/// Returns the result of the answer that explains the most, or the first of several such, if all
+/// answers have the same verdict.
+fn find_agreement(question: &Question, answers: &[Branch<'_>]) -> Option<Settled> {
     // If only one answer is listed, or others than the listed ones are possible, agreement among
     // them proves nothing.
     if question.is_open_ended || question.answers.len() < 2 {
@@ -161,7 +171,7 @@ fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settl
     // the stricter answers are valid, these weaker ones need not be asked. Their own checks might
     // end without a verdict, and would then prevent an agreement.
     let verdict = answers.first()?.settled()?.verdict;
-    let is_weaker = |it: &&Answered| match &it.answer.choices[..] {
+    let is_weaker = |it: &&Branch| match &it.answer.choices[..] {
         [Choice::Spec(name)] => name == "semaphore" || name == "total-queue",
         _ => false,
     };
@@ -178,7 +188,7 @@ fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settl
 fn resolve_with_verdict(
     position: usize,
     summary: &Summary,
-    answers: Vec<Vec<Answered<'_>>>,
+    answers: Vec<Vec<Branch<'_>>>,
 ) -> Resolution {
     let mut result = Resolution::of_way(Some(summary.verdict), summary.reason.clone());
     let mut settled = Settled {
@@ -200,10 +210,10 @@ fn resolve_with_verdict(
                 let usual = question.answers.first().cloned().unwrap_or_default();
                 way.answer = usual.and(&way.answer);
             }
-            result.ways.extend(answers.iter().flat_map(Answered::ways));
+            result.ways.extend(answers.iter().flat_map(Branch::ways));
             result.topics.insert(0, question.topic.clone());
         } else {
-            settled.improve(question, &answers);
+            settled.prefer_later_violation(question, &answers);
         }
     }
 
@@ -212,32 +222,35 @@ fn resolve_with_verdict(
 }
 
 impl Settled {
-    /// Takes the answers to a question that does not change the verdict. If one of them explains
-    /// more of the history, reports that one instead.
-    fn improve(&mut self, question: &Question, answers: &[Answered<'_>]) {
+    /// Takes the answers to a question that does not change the verdict. If the candidate of one of
+    /// them explains more of the history, it becomes the candidate to report. The remarks speak of
+    /// an invalid history, because only such a history has a violation to report.
+    fn prefer_later_violation(&mut self, question: &Question, answers: &[Branch<'_>]) {
         // Two kinds of answer get further only because they throw information away. The first makes
         // some outcomes unknown.
-        let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
+        let lossless = answers.iter().filter(|it| !it.answer.casts_doubt());
 
         // The second drops lines that equal an earlier line. With a coarse clock, such lines are
         // common and probably real, so dropping them leaves gaps all over the log. The file's
-        // parser signals this case by limiting its question to invalid verdicts.
+        // parser signals this case with `if_valid`, which then says that the question matters only
+        // for an invalid verdict.
         let are_repeats_common = question.if_valid == Some(false);
         let drops_repeats =
-            |it: &Answered<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
-        let sure = sure.filter(|it| !(are_repeats_common && drops_repeats(it)));
+            |it: &Branch<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
+        let lossless = lossless.filter(|it| !(are_repeats_common && drops_repeats(it)));
 
-        let best = sure.filter_map(Answered::settled);
-        match best.min_by_key(|it| Reverse(it.reach)) {
-            Some(best) if best.reach > self.reach => {
-                (self.best, self.reach) = (best.best, best.reach);
+        let results = lossless.filter_map(Branch::settled);
+        match results.min_by_key(|it| Reverse(it.reach)) {
+            Some(furthest) if furthest.reach > self.reach => {
+                (self.best, self.reach) = (furthest.best, furthest.reach);
                 self.remark = Some(format!(
                     "it is invalid however it is read; this proof is for {}, which explains the most",
-                    best.answer
+                    furthest.answer
                 ));
             }
             // `AT_FIRST` is the question about the keys' initial values. Its last answer is usually
-            // `--initial unknown`, which excuses the most.
+            // `--initial unknown`. That allows any initial value, so its violation has another
+            // cause.
             _ if question.topic == AT_FIRST && self.remark.is_none() => {
                 self.remark = question.answers.last().map(|flag| {
                     format!("it is invalid whatever the keys held at first; {flag} shows what else is wrong")
@@ -248,7 +261,7 @@ impl Settled {
     }
 }
 
-impl Answered<'_> {
+impl Branch<'_> {
     /// Returns the ways below this answer, each with this answer's flags in front.
     fn ways(&self) -> impl Iterator<Item = Way> {
         self.resolution.ways.iter().map(|way| Way {
@@ -266,6 +279,7 @@ impl Answered<'_> {
 }
 
 impl Resolution {
+    /// Returns an unsettled result with a single way, which needs no flags.
     fn of_way(verdict: Option<Conclusion>, limit: Option<String>) -> Resolution {
         let answer = Answer::default();
         Resolution {

@@ -24,7 +24,11 @@
 //! loaded again only to get a counterexample.
 //!
 //! A verdict may also rest on an assumption that only the user can confirm. It then gets a
-//! `question`, whose other answers the caller tries.
+//! `question`, whose other answers the caller tries. The loaded history offers two, in
+//! `open_order`:
+//!
+//! - `about_sessions`: is each client really one session, or may several threads share its name?
+//! - `about_lines`: did events with equal times happen in the order of their lines?
 
 use std::time::Duration;
 
@@ -79,9 +83,9 @@ fn needs_times(judge: Judge) -> bool {
     }
 }
 
-/// Checks a history, so that the verdict depends on no guessed order. `reading` holds the flags,
-/// `budget` limits how often the log is loaded again, and `notice` announces a certain violation at
-/// once.
+/// Checks a history, so that the verdict depends on no guessed order. `reading` holds the user's
+/// flags, `budget` limits how often the log is loaded again, and `notice` announces a certain
+/// violation at once.
 pub fn check_proved(
     case: InputFile,
     reading: &Reading,
@@ -94,14 +98,15 @@ pub fn check_proved(
 
     let guessed = check_guessed(case, reading, notice)?;
     let mut reloader = Reloader { reading, budget };
-    // `ties` is `Some` if the checker has ignored the guess by itself, and `None` if it has taken
-    // the guess as fact.
-    match (guessed.verdict(), guessed.ties) {
-        (Invalid, Some(ties)) => reloader.explain_violation(guessed, ties.blamed_process),
+    // Only the linearizability checker, which ignores the guess, reports findings about the ties.
+    // Any other checker has taken the guess as fact.
+    let tie_findings = guessed.ties;
+    match (guessed.verdict(), tie_findings) {
+        (Invalid, Some(found)) => reloader.explain_violation(guessed, found.blamed_process),
         (Invalid, None) => reloader.confirm_violation(guessed),
-        // Each key is valid in some order, but the guess is not known to fit all keys.
-        (Valid, Some(ties)) if ties.is_guess_right != Some(true) => {
-            reloader.confirm_order(guessed, ties.do_keys_agree)
+        // Each key is valid in some order, but the guess fails on some key, or was not decided.
+        (Valid, Some(found)) if found.is_guess_right != Some(true) => {
+            reloader.confirm_order(guessed, found.do_keys_agree)
         }
         (Valid | Unknown, _) => Ok(guessed),
     }
@@ -132,20 +137,22 @@ impl Reloader<'_> {
         blamed_process: Option<u64>,
     ) -> anyhow::Result<Checked> {
         let clients = &guessed.case.history.clients;
-        let client = blamed_process.map(|it| clients.get(&it).cloned().unwrap_or(it.to_string()));
-        let brief = Reading {
+        let blamed_client =
+            blamed_process.map(|it| clients.get(&it).cloned().unwrap_or(it.to_string()));
+        let with_short_timeout = Reading {
             timeout: Some(Time(self.reading.time().min(COUNTEREXAMPLE_TIME))),
             ..self.reading.clone()
         };
 
         // In a long log, it is quicker to check only the invalid keys again.
-        if let Some(proved) = broken_keys::explain(&guessed, blamed_process, &brief)? {
+        if let Some(proved) = broken_keys::explain(&guessed, blamed_process, &with_short_timeout)? {
             return Ok(proved);
         }
 
+        // Let all tied calls overlap, except that those of the blamed client stay in sequence.
         let prompt = FilePrompt::new(&guessed.case.subject, self.reading);
-        let case = load(prompt.with_ties(Ties::Proved, client))?;
-        let proved = check(case, &brief, &EarlyNotice::none())?;
+        let case = load(prompt.with_ties(Ties::Proved, blamed_client))?;
+        let proved = check(case, &with_short_timeout, &EarlyNotice::none())?;
         if proved.verdict() == Invalid {
             return Ok(proved);
         }
@@ -218,6 +225,8 @@ impl Reloader<'_> {
         Ok(valid)
     }
 
+    /// Checks each possible guess in turn, until one is valid. `proved` is the valid result for the
+    /// proved order.
     fn try_all_orders(&mut self, proved: &Checked) -> anyhow::Result<AllOrders> {
         let open = &proved.case.history.open_order;
         // If no session takes a turn in a tie, the proved order has left out nothing. Its valid
@@ -252,6 +261,7 @@ impl Reloader<'_> {
         check(case, self.reading, &EarlyNotice::none())
     }
 
+    /// Returns the reason for an unknown verdict, when not all guesses could be checked.
     fn describe_unchecked(&self, guessed: &Checked) -> String {
         format!(
             "it is valid if calls with equal times count as concurrent, but the order of these calls within each \

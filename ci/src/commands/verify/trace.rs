@@ -90,9 +90,9 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         );
     }
 
-    // A protocol that ends after one decision runs as many separate copies in each process, one for
-    // each key. Earlier releases ran only a single copy, and their traces fit only that form of the
-    // server. So use that form if it recorded these traces.
+    // A protocol that ends after one decision has two forms of server. Today's runs many separate
+    // copies of it in each process, one for each key. That of earlier releases ran a single copy. A
+    // trace can only be replayed by the form that recorded it, so look at the traces to choose.
     let paths = traces::paths(plan.system.nodes, run);
     let protocol = plan.system.info.own_protocol();
     let single_copy_server = protocol.map(|(registration, _)| registration.server);
@@ -110,10 +110,10 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         file: run.to_owned(),
         system: plan.system.source,
         operations: judged.steps(),
-        starts: total(|tally| tally.starts),
-        states: total(|tally| tally.states),
-        outputs: total(|tally| tally.outputs),
-        persists: total(|tally| tally.persists),
+        starts: total(|counts| counts.starts),
+        states: total(|counts| counts.states),
+        outputs: total(|counts| counts.outputs),
+        persists: total(|counts| counts.persists),
         checker: "trace",
         verdict,
         reason,
@@ -144,12 +144,13 @@ fn describe_fixed_bugs(row: &TraceReport) -> String {
     text
 }
 
-fn show(files: &[TraceReport]) -> ReportText {
+/// Formats a table with a row for each run, and then the details of each run that differs.
+fn show(reports: &[TraceReport]) -> ReportText {
     let mut rows = Builder::default();
     rows.push_record([
         "run", "starts", "steps", "states", "outputs", "persists", "time", "verdict",
     ]);
-    for row in files {
+    for row in reports {
         rows.push_record([
             row.file.display().to_string(),
             row.starts.to_string(),
@@ -162,7 +163,7 @@ fn show(files: &[TraceReport]) -> ReportText {
         ]);
     }
     let mut text = format!("{}\n", output::table(rows));
-    for row in files {
+    for row in reports {
         let name = row.file.display();
         if let Some(violation) = &row.witness {
             let system = &row.system;
@@ -174,11 +175,12 @@ fn show(files: &[TraceReport]) -> ReportText {
         text += &describe_fixed_bugs(row);
     }
 
-    let earlier = files.iter().find(|row| !row.fixed_bugs.is_empty());
-    let invalid = files.iter().find(|row| row.witness.is_some());
+    let of_earlier_release = reports.iter().find(|row| !row.fixed_bugs.is_empty());
+    let invalid = reports.iter().find(|row| row.witness.is_some());
     ReportText {
         rows: text,
-        caveat: earlier.map(|_| "nodes followed the rules of an earlier release".to_owned()),
+        caveat: of_earlier_release
+            .map(|_| "nodes followed the rules of an earlier release".to_owned()),
         pages: String::new(),
         again: invalid.map(|row| format!("{} --trace", command(std::slice::from_ref(&row.file)))),
     }

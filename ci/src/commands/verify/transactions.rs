@@ -32,33 +32,35 @@ pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let (reading, Some(path)) = (request.reading, request.subject.log.only_file()) else {
         return Ok(None);
     };
-    // Where equal times leave the order of calls open, this reader always guesses one. So it cannot
-    // serve a caller that wants another treatment of such `ties`.
+    // Where equal times leave the order of calls open, this reader always guesses one.
+    let accepts_guess = request.options.meanings.ties == Some(Ties::Guessed);
     let has_flags = reading.changes_events()
         || !reading.words.choices.is_empty()
         || reading.as_written
-        || request.options.meanings.ties != Some(Ties::Guessed)
         || reading.initial.is_some()
         || reading.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
-    if has_flags || !reading.checker().iter().all(is_level) {
+    if has_flags || !accepts_guess || !reading.checker().iter().all(is_level) {
         return Ok(None);
     }
-    let read = transactions::read(path, reading.from, &request.options).map_err(read_error)?;
-    let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
+
+    let file = transactions::read(path, reading.from, &request.options).map_err(read_error)?;
+    let Some(file) = file.filter(|file| !file.transactions.txns.is_empty()) else {
         return Ok(None);
     };
-    let mut history = History::new(read.header.clone(), Vec::new());
-    history.open_order.is_guessed = read.transactions.is_order_guessed;
+
+    // The rest of `verify` expects a history, so make one with only the header.
+    let mut history = History::new(file.header.clone(), Vec::new());
+    history.open_order.is_guessed = file.transactions.is_order_guessed;
     // Only Tribunal's own format names its workload. For any other, say why it is checked as
     // transactions.
-    if read.format != Format::Jsonl {
+    if file.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
     let judge = judge_for(&mut history, request)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
-        streamed: Some(Streamed::Transactions(Box::new(read), path.to_owned())),
+        streamed: Some(Streamed::Transactions(Box::new(file), path.to_owned())),
         ..InputFile::new(request.subject, history, judge)
     }))
 }
@@ -78,7 +80,15 @@ pub fn put_reads_first(input: &mut InputFile) {
 }
 
 /// Chooses the level for a history that has no times, only the order within each session. The tools
-/// for these formats include that order in every level.
+/// for such files, such as dbcop and Plume, include that order in every level, and so does
+/// `verify`.
+///
+/// | the user asks for | result |
+/// |---|---|
+/// | no level | the default guarantee, with the order of sessions |
+/// | a level with the order of sessions | that level |
+/// | a level without any order | that level with the order of sessions, and a warning |
+/// | a level with real time, or another checker | a refusal |
 pub fn adapt_level(input: &mut InputFile, reading: &Reading) -> anyhow::Result<()> {
     // `asked_order` is the order that the user's `--level` demands, or `None` without that flag.
     let (level, asked_order) = match input.judge {
@@ -90,31 +100,31 @@ pub fn adapt_level(input: &mut InputFile, reading: &Reading) -> anyhow::Result<(
         // refusal below suggests the nearest level that is possible.
         _ => (Level::Serializable, Some(ExtraOrder::Time)),
     };
-    let kept = session_level(level);
+    let used = with_session_order(level);
     match asked_order {
         // The report prints `because` as the reason for the level.
         None => input.history.because = Some(NO_TIMES.to_owned()),
         Some(ExtraOrder::Sessions) => {}
         Some(ExtraOrder::Nothing) => input.history.warnings.push(format!(
-            "checked as {kept}, because tools for this format include the order in each session \
+            "checked as {used}, because tools for this format include the order in each session \
              in {level}"
         )),
         Some(ExtraOrder::Time) => {
             let mut reading = reading.clone();
             (reading.level, reading.spec) = (None, None);
             refuse!(
-                "{}: {} needs times, and {NO_TIMES}; the strongest possible check is\n  {} --level {kept}",
+                "{}: {} needs times, and {NO_TIMES}; the strongest possible check is\n  {} --level {used}",
                 input.subject.file().display(),
                 input.judge.name(),
                 reading.to_command(&input.subject.files)
             );
         }
     }
-    input.judge = Judge::History(Checker::Level(kept));
+    input.judge = Judge::History(Checker::Level(used));
     Ok(())
 }
 
-fn session_level(mut level: Level) -> Level {
+fn with_session_order(mut level: Level) -> Level {
     level.keeps_to = ExtraOrder::Sessions;
     level
 }
@@ -137,7 +147,7 @@ pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
     if history.header.order == Order::Sessions {
         for all in [&mut levels.hold, &mut levels.broken] {
             for level in all.iter_mut().filter(|it| it.keeps_to == ExtraOrder::Time) {
-                *level = session_level(*level);
+                *level = with_session_order(*level);
             }
             all.sort_unstable();
             all.dedup();
@@ -166,8 +176,8 @@ pub fn write_certificate(
         _ => Cow::Owned(Transactions::of(&input.history).map_err(read_error)?),
     };
     let nil = reading.nil.unwrap_or(all.nil);
-    let known = Analysis::of(&all, Some(nil)).ok();
-    let found = known.and_then(|known| known.certificate(level, &reading.limits()));
+    let analysis = Analysis::of(&all, Some(nil)).ok();
+    let found = analysis.and_then(|it| it.certificate(level, &reading.limits()));
     let Some(certificate) = found else {
         eprintln!("no certificate: no order that proves {level} was found in time");
         return Ok(());

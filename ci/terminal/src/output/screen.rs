@@ -1,6 +1,14 @@
 //! Formats lines for a terminal: escapes control characters in text from outside, colours verdicts,
 //! and fits everything to the width. A file gets the same words without colours, in lines of any
 //! length.
+//!
+//! Three kinds of text are fitted to the width, each in its own way:
+//!
+//! | text | is fitted by | function |
+//! |---|---|---|
+//! | a table | wrapping its cells | `fit_to_width` |
+//! | an ordinary line | wrapping it between words | `wrap_line` |
+//! | the timeline of a counterexample | cutting it into panels | `split_panels` |
 
 use std::io::{self, IsTerminal};
 
@@ -22,6 +30,17 @@ const DEFAULT_WIDTH: usize = 120;
 const SUMMARY_WIDTH: usize = 80;
 pub const SUMMARY_HEIGHT: usize = 24;
 
+/// The longest cell of a table that is never wrapped. That keeps a number with its unit, as in
+/// `119.9 s`.
+const SHORT_CELL_MAX: usize = 8;
+
+/// The narrowest column into which long words are broken.
+const BROKEN_COLUMN_MIN: usize = 10;
+
+/// The least room for the bars in a panel. With less, a timeline is not cut at all.
+const PANEL_WIDTH_MIN: usize = 20;
+
+/// A terminal. In an `Option<Screen>`, `None` stands for a file or a pipe.
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
     pub width: usize,
@@ -42,10 +61,10 @@ impl Screen {
     fn new(is_terminal: bool, size: Option<(terminal_size::Width, Height)>) -> Option<Screen> {
         let is_set =
             |name, wanted: fn(&str) -> bool| std::env::var(name).is_ok_and(|value| wanted(&value));
-        let refuses = is_set("NO_COLOR", |value| !value.is_empty());
+        let refuses_colours = is_set("NO_COLOR", |value| !value.is_empty());
         is_terminal.then(|| Screen {
             width: size.map_or(80, |(width, _)| usize::from(width.0).max(20)),
-            has_colours: !refuses && !is_set("TERM", |value| value == "dumb"),
+            has_colours: !refuses_colours && !is_set("TERM", |value| value == "dumb"),
         })
     }
 
@@ -99,62 +118,76 @@ pub fn fit_table(table: Table) -> String {
     fit_to_width(table, width)
 }
 
-/// Wraps columns between words. If that is not enough, breaks the longest words, such as paths.
+/// Formats a table, and narrows it in up to three steps if it is wider than `width`:
+///
+/// 1. Narrow the gaps between the columns.
+/// 2. If not even the longest words of all columns fit side by side, break the words of the column
+///    that has the longest. These are often paths.
+/// 3. Wrap the cells between words.
 fn fit_to_width(mut table: Table, width: usize) -> String {
+    // The length of the longest word in each column.
     let mut longest = vec![0; table.count_columns()];
-    let shown = Format::positioned(|cell, at| {
+    let escape_and_measure = Format::positioned(|cell, at| {
         let cell = plain(cell).into_owned();
         let words = cell.split_whitespace().map(|word| word.chars().count());
-        // A short cell, such as `119.9 s`, counts as one word, so that a number is not separated
-        // from its unit.
-        let whole = Some(cell.chars().count()).filter(|whole| *whole <= 8);
-        longest[at.col] = words.chain(whole).fold(longest[at.col], usize::max);
+        // A short cell counts as one word.
+        let short_cell = Some(cell.chars().count()).filter(|length| *length <= SHORT_CELL_MAX);
+        longest[at.col] = words.chain(short_cell).fold(longest[at.col], usize::max);
         cell
     });
-    table.with(Style::blank()).with(shown);
+    table.with(Style::blank()).with(escape_and_measure);
     if table.total_width() <= width {
         return table.to_string();
     }
-    // Try a narrower gap first.
+
     table.with(Padding::new(1, 0, 0, 0));
-    // If even the longest words do not fit side by side, break those of the widest column.
-    let all = longest.iter().sum::<usize>() + 2 * longest.len();
+
+    // Each column needs its longest word, and two characters for the gap.
+    let needed = longest.iter().sum::<usize>() + 2 * longest.len();
     let widest = (0..longest.len()).max_by_key(|column| longest[*column]);
-    if let Some(column) = widest.filter(|_| all > width) {
-        let room = longest[column].saturating_sub(all - width).max(10);
+    if let Some(column) = widest.filter(|_| needed > width) {
+        let room = longest[column]
+            .saturating_sub(needed - width)
+            .max(BROKEN_COLUMN_MIN);
         longest[column] = room;
-        let parts = Format::content(|cell| break_words(cell, room));
-        table.modify(Columns::one(column), parts);
+        let broken = Format::content(|cell| break_words(cell, room));
+        table.modify(Columns::one(column), broken);
     }
+
     let fit = Width::wrap(width).keep_words(true);
-    table.with(fit.priority(LongestWords(longest)));
+    table.with(fit.priority(ShrinkOrder(longest)));
     // Wrapping can leave a space at the beginning of a line.
     let trimmed = Format::content(|cell| cell.replace("\n ", "\n"));
     table.with(trimmed);
     table.to_string()
 }
 
-/// Inserts spaces into long words, after `/` and `-`.
+/// Inserts spaces after `/` and `-` in words that are longer than `width`, so that they can be
+/// wrapped there.
 fn break_words(text: &str, width: usize) -> String {
-    let (mut parts, mut length) = (String::new(), 0);
+    let (mut broken, mut word_length) = (String::new(), 0);
     for part in text.split_inclusive([' ', '/', '-']) {
-        let more = part.chars().count();
-        if length > 0 && length + more > width {
-            parts.push(' ');
-            length = 0;
+        let part_length = part.chars().count();
+        if word_length > 0 && word_length + part_length > width {
+            broken.push(' ');
+            word_length = 0;
         }
-        parts += part;
-        // `length` is that of the current word, so a space resets it.
-        length = (length + more) * usize::from(!part.ends_with(' '));
+        broken += part;
+        word_length = if part.ends_with(' ') {
+            0
+        } else {
+            word_length + part_length
+        };
     }
-    parts
+    broken
 }
 
-/// The length of the longest word in each column. A column shrinks below that only when no other
-/// column can shrink.
-struct LongestWords(Vec<usize>);
+/// Tells `tabled` which column to shrink next: the widest that is still wider than its longest
+/// word. Only if there is none may a word be cut. Holds the length of the longest word in each
+/// column.
+struct ShrinkOrder(Vec<usize>);
 
-impl Peaker for LongestWords {
+impl Peaker for ShrinkOrder {
     fn peak(&mut self, least: &[usize], widths: &[usize]) -> Option<usize> {
         // Add one for the gap between columns.
         let words: Vec<usize> = self.0.iter().map(|word| word + 1).collect();
@@ -169,18 +202,18 @@ pub fn wrap_line(line: &str, width: usize) -> Vec<String> {
     if line.chars().count() <= width || is_command(line) {
         return vec![line.to_owned()];
     }
-    let before = hanging_indent(line, width);
-    let (mut lines, mut now) = (Vec::new(), String::new());
+    let indent = hanging_indent(line, width);
+    let (mut lines, mut current) = (Vec::new(), String::new());
     for word in words(line) {
-        let length = now.chars().count();
-        let is_first = now.trim().is_empty();
-        if !is_first && length + word.trim_end().chars().count() > width {
-            lines.push(now.trim_end().to_owned());
-            now = " ".repeat(before);
+        let length = current.chars().count();
+        let is_first_word = current.trim().is_empty();
+        if !is_first_word && length + word.trim_end().chars().count() > width {
+            lines.push(current.trim_end().to_owned());
+            current = " ".repeat(indent);
         }
-        now += word;
+        current += word;
     }
-    lines.push(now);
+    lines.push(current);
     lines
 }
 
@@ -190,7 +223,7 @@ pub fn wrap_beside(label: &str, text: &str, width: usize) -> Vec<String> {
     let room = width.saturating_sub(indent);
 
     let mut lines = Vec::new();
-    // Escapes are longer than the characters that they replace.
+    // Escape before wrapping, because an escape is longer than the character that it replaces.
     for line in plain(text).split('\n') {
         for part in wrap_line(line, room) {
             let left = if lines.is_empty() { label } else { "" };
@@ -200,8 +233,9 @@ pub fn wrap_beside(label: &str, text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// The indent of a line's continuation lines. They align with its last column, as after
-/// `note:    `, or else with its first word.
+/// Returns the indent for the continuation lines of a wrapped line. Two spaces begin a new column,
+/// as in `note:    some text`. Continuation lines align with the last column that begins in the
+/// left half of the screen, or else with the first word.
 fn hanging_indent(line: &str, width: usize) -> usize {
     let head: String = line.chars().take(width / 2).collect();
     let gap = head.rfind("  ").map(|at| head[..at].chars().count() + 2);
@@ -223,12 +257,14 @@ fn is_command(line: &str) -> bool {
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let mut rest = line;
     std::iter::from_fn(move || {
-        let mut is_code = false;
-        let mut is_over = false;
+        let mut is_in_code = false;
+        let mut has_word_ended = false;
         let end = rest.char_indices().find_map(|(at, letter)| {
-            is_code ^= letter == '`';
-            is_over |= letter == ' ' && !is_code && at > 0 && !begins_with_unit(&rest[at + 1..]);
-            (is_over && letter != ' ').then_some(at)
+            is_in_code ^= letter == '`';
+            let is_space_in_text = letter == ' ' && !is_in_code && at > 0;
+            has_word_ended |= is_space_in_text && !begins_with_unit(&rest[at + 1..]);
+            // The next word begins at the first letter after the spaces.
+            (has_word_ended && letter != ' ').then_some(at)
         });
         let (word, left) = rest.split_at(end.unwrap_or(rest.len()));
         rest = left;
@@ -241,32 +277,50 @@ fn begins_with_unit(text: &str) -> bool {
     matches!(word, Some("s" | "ms" | "µs"))
 }
 
-/// Splits lanes of operations into panels that fit, one below the other. Omits empty lanes.
+/// Cuts a timeline that is too wide into panels, one below the other. Each panel repeats the names
+/// of the lanes, and omits lanes that are empty in it:
+///
+/// ```text
+/// process 1  [write 1]           ┊ [read 2---]      process 1  [write 1]
+/// process 2            [write 2] ┊              →   process 2            [write 2]
+///
+///                                                   process 1  [read 2---]
+/// ```
+///
+/// An operation is drawn as a *bar* such as `[read 2---]`, and a fault as a *band* of `=`.
 fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     let lines: Vec<Vec<char>> = lanes.iter().map(|lane| lane.chars().collect()).collect();
     let longest = lines.iter().map(Vec::len).max().unwrap_or(0);
-    let drawn = |line: &Vec<char>| line.iter().position(|letter| "[=".contains(*letter));
-    // The width of the lanes' names, which every panel repeats.
-    let names = lines.iter().filter_map(drawn).min().unwrap_or(0);
-    if longest <= width || names + 20 > width {
+    let drawing_start = |line: &Vec<char>| line.iter().position(|letter| "[=".contains(*letter));
+    let name_width = lines.iter().filter_map(drawing_start).min().unwrap_or(0);
+    if longest <= width || name_width + PANEL_WIDTH_MIN > width {
         return lanes.iter().map(|&lane| lane.to_owned()).collect();
     }
-    let (mut panels, mut from) = (Vec::new(), names);
+
+    let (mut panels, mut from) = (Vec::new(), name_width);
     while from < longest {
-        let most = from + width - names;
-        // Cut between bars if the panel stays at least half full, and otherwise inside long bars.
-        let least = from + (width - names) / 2;
-        let parts = |at: usize, by| lines.iter().all(|line| can_split(line, at, by));
-        let find = |by| (least..=most).rev().find(|at| parts(*at, by));
-        // `=` draws the band of a fault, and `-` the bar of an operation. Prefer to cut only bands.
-        let until = find("=").or_else(|| find("=-")).unwrap_or(most);
-        if from > names {
+        // Cut as late as possible, and leave the panel at least half full. Prefer a cut that goes
+        // through no bar, then one through the dashes of bars. As a last resort, cut at the edge.
+        let latest_cut = from + width - name_width;
+        let earliest_cut = from + (width - name_width) / 2;
+        let cuts_all = |at: usize, fill| lines.iter().all(|line| can_split(line, at, fill));
+        let find_cut = |fill| {
+            (earliest_cut..=latest_cut)
+                .rev()
+                .find(|at| cuts_all(*at, fill))
+        };
+        let until = find_cut("=")
+            .or_else(|| find_cut("=-"))
+            .unwrap_or(latest_cut);
+
+        let is_first_panel = from == name_width;
+        if !is_first_panel {
             panels.push(String::new());
         }
         for line in &lines {
             let part: String = line.iter().take(until).skip(from).collect();
             if !part.trim().is_empty() {
-                let name: String = line[..names].iter().collect();
+                let name: String = line[..name_width].iter().collect();
                 panels.push(format!("{name}{}", part.trim_end()));
             }
         }
@@ -275,19 +329,20 @@ fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
     panels
 }
 
-/// Returns whether a lane can be cut here: between two bars, or inside a bar that is drawn with
-/// these characters.
-fn can_split(line: &[char], at: usize, drawn: &str) -> bool {
+/// Returns whether a lane can be cut before the character `at`: outside any bar, or next to one of
+/// the characters in `fill`.
+fn can_split(line: &[char], at: usize, fill: &str) -> bool {
     let (Some(before), Some(after)) = (line.get(at - 1), line.get(at)) else {
         return true;
     };
     let is_blank = *before == ' ' && *after == ' ';
     let is_end = *before == ']' || *after == '[';
-    is_blank || is_end || drawn.contains(*before) || drawn.contains(*after)
+    is_blank || is_end || fill.contains(*before) || fill.contains(*after)
 }
 
 /// Colours the verdicts in a line: in a cell of their own, or after `verdict:`.
 fn colourize(line: &str) -> String {
+    // The ANSI codes of green (32), red (31) and yellow (33).
     const COLOURS: [(&str, &str); 5] = [
         ("valid", "32"),
         ("invalid", "31"),
@@ -302,6 +357,8 @@ fn colourize(line: &str) -> String {
         let (blank, cells) = rest.split_at(blanks);
         let (cell, left) = cells.split_at(cells.find("  ").unwrap_or(cells.len()));
         text += blank;
+
+        // After the label, the first word is the verdict. Without it, the whole cell must be one.
         let verdict = cell.strip_prefix("verdict: ").unwrap_or(cell);
         let label = &cell[..cell.len() - verdict.len()];
         let word = match label.is_empty() {

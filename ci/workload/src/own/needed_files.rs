@@ -9,6 +9,10 @@
 //! 2. those that a shell script among them names;
 //! 3. those that the manifest lists in `files`;
 //! 4. those that a program itself reports, such as the modules that it has imported.
+//!
+//! For example, the model's command is `["sh", "{here}/model.sh"]`. That script has the line
+//! `python3 "$DIR/model.py"`, and `model.py` imports `../lib/prices.py`. The run then copies
+//! `model.sh` (1), `model.py` (2) and `../lib/prices.py` (4).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -46,27 +50,32 @@ impl OwnPrograms {
         Ok(())
     }
 
-    /// Returns the needed files, relative to the manifest's folder. Only the beginning of a path
-    /// may have `..`. `run` is the folder of the run, which must not be copied into itself. So
-    /// within a listed folder, the subfolder that holds it is left out.
+    /// Returns the needed files, relative to the manifest's folder. A path may begin with `..`, but
+    /// has none later.
+    ///
+    /// `run` is the folder of the run. It may lie within a listed folder, and must not be copied
+    /// into itself. So the subfolder that holds it is left out.
     pub(super) fn needed_files(&self, run: &Path) -> io::Result<BTreeSet<PathBuf>> {
         let mut files = BTreeSet::new();
+        // The files of cases 1 and 2.
         for word in self.command_words() {
-            self.add_named(&self.here.join(&word), &mut files);
+            self.add_file(&self.here.join(&word), &mut files);
             // A word with a space may be a script, as in `sh -c "exec ./model"`.
             if word.contains(' ') {
-                self.add_mentioned(&word, &self.here, &mut files);
+                self.add_files_of_script(&word, &self.here, &mut files);
             }
         }
 
+        // Case 3.
         let (run, mut listed) = (run.canonicalize()?, Vec::new());
         for path in self.listed_paths() {
             list_files(&path, &run, &mut listed)?;
         }
         files.extend(listed.iter().filter_map(|file| self.relative_path(file)));
 
-        // A reported file may lie outside the manifest's folder, as an imported `../lib/prices.py`
-        // does. Its copy keeps that relative position, so that the copied program finds it.
+        // Case 4. A reported file may lie outside the manifest's folder, as an imported
+        // `../lib/prices.py` does. Its copy keeps that relative position, so that the copied
+        // program finds it.
         for file in self.reported_files().filter(|file| file.is_file()) {
             let relative = self.relative_path(file);
             files.extend(relative.or_else(|| self.path_over_ancestor(file)));
@@ -85,13 +94,16 @@ impl OwnPrograms {
     fn command_words(&self) -> impl Iterator<Item = String> {
         let commands = [&self.table.model, &self.table.client, &self.table.check];
         let words = commands.into_iter().flatten().flat_map(|it| &it.0);
-        // The second argument is the path of the history, which does not exist yet.
-        words.map(|word| word.fill(&self.here, Path::new("")))
+        // A command may also have a placeholder for the history, which does not exist yet.
+        let no_history = Path::new("");
+        words.map(move |word| word.fill(&self.here, no_history))
     }
 
+    /// The files and folders that the manifest lists in `files`.
     fn listed_paths(&self) -> impl Iterator<Item = PathBuf> {
         let words = self.table.files.iter();
-        words.map(|word| self.here.join(word.fill(&self.here, Path::new(""))))
+        let no_history = Path::new("");
+        words.map(move |word| self.here.join(word.fill(&self.here, no_history)))
     }
 
     /// The `files` that the programs list in their replies to `hello`, the first request that each
@@ -106,29 +118,33 @@ impl OwnPrograms {
         descriptions.flat_map(|description| &description.files)
     }
 
-    /// Adds a file if it exists. A shell script brings along the files that it mentions.
-    fn add_named(&self, path: &Path, files: &mut BTreeSet<PathBuf>) {
+    /// Adds a file if it exists, and has a `relative_path`. If it is a shell script, also adds the
+    /// files that it names.
+    fn add_file(&self, path: &Path, files: &mut BTreeSet<PathBuf>) {
         let Some(relative) = self.relative_path(path).filter(|_| path.is_file()) else {
             return;
         };
         if files.insert(relative)
             && let (Some(script), Some(folder)) = (read_shell_script(path), path.parent())
         {
-            self.add_mentioned(&script, folder, files);
+            self.add_files_of_script(&script, folder, files);
         }
     }
 
-    /// Adds the files that a script in `folder` mentions. Hidden files may hold secrets, so they
-    /// are copied only if the manifest lists them.
-    fn add_mentioned(&self, script: &str, folder: &Path, files: &mut BTreeSet<PathBuf>) {
+    /// Adds the files that the text of a script names. The script lies in `folder`, but runs in the
+    /// manifest's folder, so a path may be relative to either.
+    ///
+    /// Hidden files may hold secrets, so they are copied only if the manifest lists them.
+    fn add_files_of_script(&self, script: &str, folder: &Path, files: &mut BTreeSet<PathBuf>) {
         for path in possible_paths(script).filter(|path| !is_hidden(path)) {
-            self.add_named(&folder.join(path), files);
-            self.add_named(&self.here.join(path), files);
+            self.add_file(&folder.join(path), files);
+            self.add_file(&self.here.join(path), files);
         }
     }
 
-    /// Returns the path relative to the manifest's folder, or `None` if it does not go through that
-    /// folder. A command names any other file by an absolute path, and so would never use its copy.
+    /// Returns the path relative to the manifest's folder, with each `dir/..` removed. `None` if
+    /// the path does not begin with that folder, as with `/usr/bin/python3`. A copy of such a file
+    /// would be useless, because the command would still name the original.
     fn relative_path(&self, path: &Path) -> Option<PathBuf> {
         let mut relative = PathBuf::new();
         for component in path.strip_prefix(&self.here).ok()?.components() {
@@ -156,7 +172,8 @@ impl OwnPrograms {
     }
 }
 
-/// Adds a file, or the visible files within a folder.
+/// Adds a file, or the files within a folder. Skips hidden entries, and the entry that holds the
+/// folder `run`.
 fn list_files(path: &Path, run: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     if path.is_file() {
         files.push(path.to_owned());
@@ -186,6 +203,7 @@ fn is_hidden(path: &Path) -> bool {
     name.as_encoded_bytes().starts_with(b".")
 }
 
+/// Returns the text of a file, if its `#!` line or its extension shows that it is a shell script.
 fn read_shell_script(path: &Path) -> Option<String> {
     if fs::metadata(path).ok()?.len() > SCRIPT_BYTES_MAX {
         return None;

@@ -2,8 +2,24 @@
 //! operations of one client on one key, in which each operation may depend on the earlier
 //! responses.
 //!
-//! Tribunal chooses the keys. The seed and the name of a visit depend only on the campaign's seed,
-//! the visit's worker and its number, so the same seed generates the same visits.
+//! The user's program only says which operations to perform. Tribunal chooses the key, sends each
+//! operation to the system, and passes the response back:
+//!
+//! ```text
+//! Tribunal (`Request`)                     the program (`VisitLine`)
+//! Visit: number 7, a seed, the name c4     Invoke: read
+//! Resume: number 7, the response 3         Invoke: cas [3, 4]
+//! Resume: number 7, the response true      End
+//! ```
+//!
+//! `Leave` ends a visit early. `Clients` is the connection to the program, and `Visits` is the
+//! workload on top of it.
+//!
+//! The number of a visit only identifies it in these requests, and depends on timing. Its seed and
+//! its name depend only on the run's seed, its worker, and how many visits that worker has begun.
+//! So the same seed generates the same visits.
+//!
+//! A *change* is an operation that is not a read. A *mistake* is an error of the user's program.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -31,8 +47,8 @@ const UNKNOWN_MAX: usize = 4;
 /// none.
 const EMPTY_VISITS_MAX: usize = 1_000;
 
-/// The number of visits, and of operations in each, that are searched for a change.
-const CHANGE_TRIES: usize = 10;
+/// The number of visits, and of operations in each, that `find_operation` tries.
+const FIND_TRIES: usize = 10;
 
 /// The upper bound of a visit's seed. Every language can read a number below it from JSON.
 const SEED_LIMIT: u64 = 1 << 53;
@@ -45,7 +61,9 @@ pub struct Clients {
     program: ModelProgram,
     /// Held during a request, so that no second process starts. Only one process knows the visits.
     turn: Mutex<()>,
+    /// The number of the next visit.
     next_visit: AtomicU64,
+    /// The program's first mistake.
     failure: OnceLock<String>,
 }
 
@@ -102,23 +120,27 @@ impl Clients {
 
 /// The workload whose operations come from the visits of a user's clients.
 pub struct Visits {
+    /// The user's programs, which include the model with its list of operations.
     programs: &'static OwnPrograms,
     clients: &'static Clients,
+    /// The few keys that are in use at a time. The pool replaces each after a while.
     keys: KeyPool,
     /// A lane for each worker, and a last lane for the harness's own operations.
     lanes: Vec<Lane>,
     /// The maximum number of operations in a visit. A longer visit is ended, so that its worker
     /// moves on to new keys.
-    visit_max: u64,
+    operations_max: u64,
+    /// For each key, the number of its changes whose outcome is unknown.
     unknown_changes: BTreeMap<i64, usize>,
     /// The keys that were replaced because of their unknown outcomes.
-    spent: BTreeSet<i64>,
+    abandoned: BTreeSet<i64>,
     /// The reads that need no argument, except the eventual reads, which are sent only after the
     /// heal.
     plain_reads: Vec<String>,
     /// The reads that clients have generated, with their keys and arguments. Only recorded if there
-    /// are no `plain_reads`.
-    drawn_reads: BTreeSet<(i64, String, Value)>,
+    /// are no `plain_reads`, and then repeated as the final reads.
+    generated_reads: BTreeSet<(i64, String, Value)>,
+    /// The operation that tests whether a node serves.
     probe: Invocation,
 }
 
@@ -126,6 +148,7 @@ pub struct Visits {
 struct Lane {
     key_stream: ChaCha8Rng,
     seed_stream: ChaCha8Rng,
+    /// The number of visits that the lane has begun.
     begun: u64,
     visit: Option<Visit>,
 }
@@ -133,6 +156,7 @@ struct Lane {
 struct Visit {
     number: u64,
     key: i64,
+    /// The number of operations so far, including `last`.
     operations: u64,
     last: Invocation,
     /// True if the last operation has not ended yet.
@@ -165,18 +189,18 @@ impl Visits {
             clients,
             keys,
             lanes: (0..=params.workers as u64).map(lane).collect(),
-            visit_max: params.operations_per_key,
+            operations_max: params.operations_per_key,
             unknown_changes: BTreeMap::new(),
-            spent: BTreeSet::new(),
+            abandoned: BTreeSet::new(),
             plain_reads: plain_reads.map(|it| it.name.clone()).collect(),
-            drawn_reads: BTreeSet::new(),
+            generated_reads: BTreeSet::new(),
             probe: op("read", probe_key, Value::Null),
         };
 
         // Prefer a read as the probe, and otherwise take any operation. The key of the probe is
         // never checked, so a change does no harm there.
         let read = visits.plain_read(probe_key);
-        if let Some(probe) = read.or_else(|| visits.draw_alone(probe_key, |_| true)) {
+        if let Some(probe) = read.or_else(|| visits.find_operation(probe_key, |_| true)) {
             visits.probe = probe;
         }
         visits
@@ -200,7 +224,8 @@ impl Visits {
 
             let number = self.clients.next_visit.fetch_add(1, Relaxed);
             let visit = number;
-            if let Some(first) = self.draw(&Request::Visit { visit, seed, name }, key) {
+            if let Some(first) = self.ask_for_operation(&Request::Visit { visit, seed, name }, key)
+            {
                 return Some(Visit {
                     number,
                     key,
@@ -220,7 +245,7 @@ impl Visits {
     /// Passes the last response to a visit, and gets its next operation. `None` if the visit is
     /// over.
     fn resume(&mut self, mut visit: Visit) -> Option<Visit> {
-        if visit.operations >= self.visit_max || self.spent.contains(&visit.key) {
+        if visit.operations >= self.operations_max || self.abandoned.contains(&visit.key) {
             self.leave(&visit);
             return None;
         }
@@ -229,16 +254,17 @@ impl Visits {
             visit: visit.number,
             answer: std::mem::take(&mut visit.answer),
         };
-        visit.last = self.draw(&request, visit.key)?;
+        visit.last = self.ask_for_operation(&request, visit.key)?;
         visit.is_open = true;
         visit.operations += 1;
         Some(visit)
     }
 
-    /// Replaces a key that has too many changes with an unknown outcome. Such an outcome shows only
-    /// after a timeout, and many more changes begin until then. So after the first unknown outcome,
-    /// open changes count too.
-    fn replace_if_spent(&mut self, key: i64) {
+    /// Replaces a key that has too many changes with an unknown outcome.
+    ///
+    /// Such an outcome shows only after a timeout, and many more changes begin until then. So once
+    /// the key has one unknown outcome, its open changes count as if they were unknown too.
+    fn abandon_if_uncertain(&mut self, key: i64) {
         let Some(&unknown) = self.unknown_changes.get(&key) else {
             return;
         };
@@ -246,19 +272,22 @@ impl Visits {
         let open = visits.filter(|visit| visit.key == key && visit.is_open);
         let changes = open.filter(|visit| !self.programs.access(&visit.last.f).is_read());
 
-        if unknown + changes.count() >= UNKNOWN_MAX && self.spent.insert(key) {
-            // Unlike a key that is only retired, an abandoned key gets no later reads from the pool
-            // either.
+        if unknown + changes.count() >= UNKNOWN_MAX && self.abandoned.insert(key) {
+            // The pool sometimes returns to a key that `retire` has replaced. After `abandon`, it
+            // never does.
             self.keys.abandon(key);
         }
     }
 
+    /// Tells the program to end a visit early.
     fn leave(&self, visit: &Visit) {
         let visit = visit.number;
         self.clients.request(&Request::Leave { visit });
     }
 
-    fn draw(&self, request: &Request<'_>, key: i64) -> Option<Invocation> {
+    /// Sends a request to the program, and returns the operation in its reply, on `key`. Returns
+    /// `None` if the visit is over, or if the operation is a mistake.
+    fn ask_for_operation(&self, request: &Request<'_>, key: i64) -> Option<Invocation> {
         let VisitLine::Invoke { f, value, place } = self.clients.request(request) else {
             return None;
         };
@@ -278,18 +307,22 @@ impl Visits {
         Some(op(&f, key, value))
     }
 
-    /// Generates a single operation that `fits`, for the harness. The visits that it uses get only
-    /// nil responses.
-    fn draw_alone(&mut self, key: i64, fits: impl Fn(&Invocation) -> bool) -> Option<Invocation> {
-        for _ in 0..CHANGE_TRIES {
+    /// Finds a single operation that `fits`, for the harness's own use. This steps through visits
+    /// in the last lane without performing their operations, so they get only nil responses.
+    fn find_operation(
+        &mut self,
+        key: i64,
+        fits: impl Fn(&Invocation) -> bool,
+    ) -> Option<Invocation> {
+        for _ in 0..FIND_TRIES {
             let mut next = Some(self.begin(self.lanes.len() - 1, key)?);
             while let Some(visit) = next {
-                let is_found = fits(&visit.last);
-                if is_found || visit.operations == CHANGE_TRIES as u64 {
+                if fits(&visit.last) {
                     self.leave(&visit);
-                    if is_found {
-                        return Some(visit.last);
-                    }
+                    return Some(visit.last);
+                }
+                if visit.operations == FIND_TRIES as u64 {
+                    self.leave(&visit);
                     break;
                 }
                 next = self.resume(visit);
@@ -304,7 +337,8 @@ impl Workload for Visits {
         let visit = self.lanes[worker].visit.take();
         let mut visit = visit.and_then(|visit| self.resume(visit));
         if let Some(visit) = &visit {
-            // The visit stays with its key, even if that has just been replaced.
+            // Count the operation in the pool. The visit stays with its key, even if the pool has
+            // just replaced it.
             self.keys.reuse(visit.key);
         } else {
             // `draw_to_read` sometimes chooses a key that has been replaced, so visits return to
@@ -320,12 +354,12 @@ impl Workload for Visits {
         };
         let next = visit.last.clone();
         if self.plain_reads.is_empty() && self.programs.access(&next.f).is_read() {
-            self.drawn_reads
+            self.generated_reads
                 .insert((visit.key, next.f.clone(), next.value.clone()));
         }
         let key = visit.key;
         self.lanes[worker].visit = Some(visit);
-        self.replace_if_spent(key);
+        self.abandon_if_uncertain(key);
         next
     }
 
@@ -343,12 +377,12 @@ impl Workload for Visits {
             && !self.programs.access(&invocation.f).is_read()
         {
             *self.unknown_changes.entry(*key).or_default() += 1;
-            self.replace_if_spent(*key);
+            self.abandon_if_uncertain(*key);
         }
     }
 
-    /// Ends the visits of the dismissed workers, and replaces their keys. An unfinished visit may
-    /// hold something, such as a lock, that only it would give back.
+    /// Ends the visits of the workers from the number `first` on, and replaces their keys. An
+    /// unfinished visit may hold something, such as a lock, that only it would give back.
     fn dismiss_workers(&mut self, first: usize) {
         for lane in first..self.lanes.len() {
             if let Some(visit) = self.lanes[lane].visit.take() {
@@ -363,7 +397,7 @@ impl Workload for Visits {
         // be built here.
         self.plain_reads.first()?;
         let (key, programs) = (self.keys.allocate(), self.programs);
-        let change = self.draw_alone(key, |it| !programs.access(&it.f).is_read())?;
+        let change = self.find_operation(key, |it| !programs.access(&it.f).is_read())?;
         Some([change, self.plain_read(key)?])
     }
 
@@ -372,8 +406,8 @@ impl Workload for Visits {
         for key in self.keys.used() {
             reads.extend(self.plain_reads.iter().map(|f| op(f, key, Value::Null)));
         }
-        let drawn = self.drawn_reads.iter();
-        reads.extend(drawn.map(|(key, f, value)| op(f, *key, value.clone())));
+        let generated = self.generated_reads.iter();
+        reads.extend(generated.map(|(key, f, value)| op(f, *key, value.clone())));
         reads
     }
 

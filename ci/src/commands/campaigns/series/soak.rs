@@ -4,6 +4,16 @@
 //! With `--swarm`, the default, `Steering` chooses each run from the results so far. Some runs get
 //! random options and faults, and are called *blind*. Others target the trigger points (*moments*)
 //! that earlier runs have seen. Without `--swarm`, the runs differ only in their seeds.
+//!
+//! Not every run says something about the system. Each is counted in one of these ways:
+//!
+//! | the run | result |
+//! |---|---|
+//! | reached a verdict | counts, and `Steering` learns from it |
+//! | was *cut* short by the soak's time limit | is listed apart |
+//! | was interrupted by a signal, and found no violation | is dropped |
+//! | did not start, perhaps because of the harness | is dropped (`excuse_failed_start`) |
+//! | ended with an error of the harness | is dropped, or ends the soak (`count_error`) |
 
 use std::time::{Duration, Instant};
 
@@ -71,12 +81,14 @@ pub async fn soak(
 
 /// The state of a soak, or of one shard, between its runs.
 struct Soak<'a> {
+    /// The plan from the user's options, before the swarm varies it.
     plan: &'a Plan,
     args: &'a SoakArgs,
     interrupt: Interrupt,
     /// The file that `merge` reads, and from which a restarted shard continues. Also knows the time
     /// that is left for this process.
     shard_file: SoakPart,
+    /// The results so far, and the files to which they are written. `series.what` is the `Summary`.
     series: RunSeries,
     /// Varies the runs. `None` without a swarm.
     steering: Option<Steering>,
@@ -160,7 +172,8 @@ impl<'a> Soak<'a> {
         eprintln!("seeds {first}, {second}, … for {limit}{removal}");
     }
 
-    /// Returns the usual plan for the run of this process with this number, from 0.
+    /// Returns the user's plan, with the seed for the run with this number. The runs of this
+    /// process are numbered from 0.
     fn nth_plan(&self, number: usize) -> Plan {
         // Shards take turns at the seeds. A restarted shard skips the seeds that it has already run.
         let (shard, shards) = self.args.shard.unwrap_or((1, 1));
@@ -168,7 +181,7 @@ impl<'a> Soak<'a> {
         self.plan.in_series((shard - 1 + turn * shards) as u64)
     }
 
-    /// Chooses the next run, and counts it as begun. Without a swarm, it has the usual plan.
+    /// Chooses the next run, and counts it as begun. Without a swarm, it has the user's plan.
     fn choose_run(&mut self) -> ChosenRun {
         let plan = self.nth_plan(self.runs);
         self.runs += 1;
@@ -183,8 +196,8 @@ impl<'a> Soak<'a> {
     }
 
     async fn execute(&self, chosen: &ChosenRun, began: Instant) -> anyhow::Result<RunReport> {
-        let place = format!("run {}, seed {}", self.runs, chosen.plan.seed);
-        let progress = RunProgress::new(began, Some(place));
+        let label = format!("run {}, seed {}", self.runs, chosen.plan.seed);
+        let progress = RunProgress::new(began, Some(label));
         let faults = match &chosen.schedule {
             Some(schedule) => FaultSource::Schedule(schedule.clone()),
             None => FaultSource::Plan,
@@ -220,12 +233,12 @@ impl<'a> Soak<'a> {
         self.steering.as_mut()?.excuse_failed_start(chosen)
     }
 
-    /// Counts a run that has a verdict. `spent` is the time that it took.
+    /// Counts a run that has a verdict. `run_time` is the time that it took.
     fn count_report(
         &mut self,
         chosen: &ChosenRun,
         report: &RunReport,
-        spent: Duration,
+        run_time: Duration,
     ) -> anyhow::Result<()> {
         let out = &self.args.common.out;
 
@@ -237,9 +250,9 @@ impl<'a> Soak<'a> {
 
         // The soak's time ran out during this run.
         if cut_run::is_cut(report) {
-            let cut = cut_run::describe(&chosen.plan, Some(report), spent);
-            let passed = self.total_time();
-            self.summary_mut().add_cut_run(cut, passed);
+            let cut = cut_run::describe(&chosen.plan, Some(report), run_time);
+            let soak_time = self.total_time();
+            self.summary_mut().add_cut_run(cut, soak_time);
             if !self.args.keeps_all() {
                 folder::remove(out, &report.run);
             }
@@ -253,9 +266,9 @@ impl<'a> Soak<'a> {
             self.summary_mut().moments = moments;
         }
 
-        let (choices, passed) = (&chosen.choices, self.total_time());
+        let (choices, soak_time) = (&chosen.choices, self.total_time());
         self.series.add_choices(choices, &chosen.plan, report)?;
-        self.series.add_run(report, choices, passed, self.args);
+        self.series.add_run(report, choices, soak_time, self.args);
         Ok(())
     }
 
@@ -264,16 +277,17 @@ impl<'a> Soak<'a> {
         &mut self,
         chosen: &ChosenRun,
         error: anyhow::Error,
-        spent: Duration,
+        run_time: Duration,
     ) -> anyhow::Result<()> {
         if error.is::<OutOfTime>() {
-            let cut = cut_run::describe(&chosen.plan, None, spent);
-            let passed = self.total_time();
-            self.summary_mut().add_cut_run(cut, passed);
+            let cut = cut_run::describe(&chosen.plan, None, run_time);
+            let soak_time = self.total_time();
+            self.summary_mut().add_cut_run(cut, soak_time);
             return Ok(());
         }
 
-        // An error in the first run ends the soak at once. Later errors are tolerated up to a limit.
+        // An error in the first run ends the soak at once. Later errors are tolerated up to a
+        // limit.
         if self.runs == 1 {
             return Err(error);
         }
@@ -290,10 +304,11 @@ impl<'a> Soak<'a> {
 
     /// Returns false after an interrupt, or if the next run would probably end too late.
     fn has_time_for_another_run(&self) -> bool {
-        let passed = self.began.elapsed();
+        let elapsed = self.began.elapsed();
         let planned = self.steering.as_ref().and_then(Steering::next_run_time);
-        let next = planned.unwrap_or(passed / self.runs as u32);
-        !self.interrupt.is_set() && passed + next <= self.shard_file.limit
+        // Without a planned time, expect the average so far.
+        let next_run_time = planned.unwrap_or(elapsed / self.runs as u32);
+        !self.interrupt.is_set() && elapsed + next_run_time <= self.shard_file.limit
     }
 
     /// Returns the time of the whole soak, including the time before a restart.
@@ -319,7 +334,8 @@ impl<'a> Soak<'a> {
             .map_or(u32::MAX, Steering::blind_runs);
         self.summary_mut().estimate_untried(blind_runs);
         self.series.save()?;
-        self.save_progress(!self.interrupt.is_signalled())?;
+        let is_complete = !self.interrupt.is_signalled();
+        self.save_progress(is_complete)?;
 
         if self.args.shard.is_some() {
             // Another shard may have injected the missing faults; `merge` checks that.
@@ -327,7 +343,7 @@ impl<'a> Soak<'a> {
         }
 
         // The link `latest` may lead to a valid run, whose folder was removed. If so, point it at a
-        // run with the worst kind of failure.
+        // run with the worst kind of failure. `kinds` groups the failed runs, with the worst first.
         let out = &self.args.common.out;
         if let Some(worst) = self.summary().kinds.first()
             && !out.join(LATEST).exists()

@@ -2,8 +2,8 @@
 //! on keeping it as a regression test.
 //!
 //! A *plan* holds all options and scenarios of a run. `shrink` runs the smallest plan several
-//! times, to measure its *rate*: the share of its rounds that fail. From that rate it computes how
-//! many rounds or seeds the test needs to fail reliably.
+//! times, to measure its *failure rate*: the share of its rounds that fail. From that rate it
+//! computes how many rounds or seeds the test needs to fail reliably.
 
 use std::fmt::{self, Write};
 use std::path::{Path, PathBuf};
@@ -27,6 +27,8 @@ use crate::commands::campaigns::{ShrinkArgs, single};
 const SUITE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The factor by which a suggested timeout allows for a slower host.
 const SLOW_HOST_FACTOR: u32 = 3;
+/// The factor by which a hint suggests raising `--time-limit` or `--tries`.
+const RAISE_FACTOR: u32 = 4;
 
 /// The smallest failing run, and what was reduced.
 #[derive(Serialize)]
@@ -55,8 +57,11 @@ pub struct ShrinkSummary {
     pub fails: u32,
     /// The number of all runs of the smallest plan.
     pub runs: u32,
+    /// The failure rate of the smallest plan, over those runs.
     pub failed_rounds: RoundRate,
-    /// Advice on keeping the smallest plan as a test. `None` if that plan is unfit for a test.
+    /// Advice on keeping the smallest plan as a test. A regression test must pass once the bug is
+    /// fixed, so this is `None` if the plan can end as unknown. That happens if it often *misses
+    /// waits*: an `await` step, such as one for an election, runs out of its time `--within`.
     #[serde(flatten)]
     pub test: Option<SuiteAdvice>,
     /// The command that runs the smallest plan again.
@@ -66,6 +71,7 @@ pub struct ShrinkSummary {
     /// The number of runs of all plans that the search tried.
     pub tried: u32,
     pub seconds: f64,
+    /// The runs that failed in another way during the search.
     pub others: Vec<OtherFinding>,
 }
 
@@ -101,12 +107,14 @@ pub struct PlanSize {
 }
 
 impl SuiteAdvice {
+    /// Creates the advice for the smallest plan. `file` is its campaign file, and `tally` counts
+    /// its runs and their failures.
     pub fn new(plan: &Plan, file: &Path, tally: RunTally, time_to_pass: Duration) -> SuiteAdvice {
         let scenario = scripts_of(plan).last().map_or("", |it| &it.name);
-        let name = format!("{}-{scenario}", plan.system.name());
-        let stem = name.replace(|letter: char| !letter.is_alphanumeric(), "-");
+        let title = format!("{}-{scenario}", plan.system.name());
+        let stem = title.replace(|letter: char| !letter.is_alphanumeric(), "-");
 
-        // An earlier test must not be overwritten.
+        // The copy goes to the current folder. Find a name that overwrites no earlier test there.
         let mut name = stem.clone();
         for number in 2.. {
             if !Path::new(&format!("{name}.toml")).exists() {
@@ -215,7 +223,7 @@ impl ShrinkReport {
             let _ = write!(text, "\nother:   the check {checker} failed in {run}");
         }
         if let Some(limit) = self.ended_by {
-            let more = Time(4 * limit.0);
+            let more = Time(RAISE_FACTOR * limit.0);
             let _ = write!(
                 text,
                 "\nnote:    the time was up; --time-limit {more} may find a smaller run"
@@ -231,9 +239,6 @@ impl ShrinkReport {
             text,
             "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
         );
-        // A regression test must pass once the bug is fixed. So there is no advice if the smallest
-        // plan can end as unknown. That happens if it often "misses waits": its `await` steps, such
-        // as one for an election, run out of their time `--within`.
         let Some(SuiteAdvice {
             copy,
             entry,
@@ -265,12 +270,13 @@ pub struct NotReproduced {
 }
 
 impl NotReproduced {
+    /// Explains why nothing was shrunk, and suggests a command with a higher limit.
     pub fn reason(&self, checker: &str, args: &ShrinkArgs, is_time_up: bool) -> String {
         let (run, program, limit) = (shell_path(&self.run), program::name(), args.time_limit);
         let more = if is_time_up {
-            format!("--time-limit {}", Time(4 * limit.0))
+            format!("--time-limit {}", Time(RAISE_FACTOR * limit.0))
         } else {
-            format!("--tries {}", 4 * args.tries)
+            format!("--tries {}", RAISE_FACTOR * args.tries)
         };
         let again = format!("try `{program} shrink {run} {more}`");
         let runs = match self.tries {
