@@ -17,8 +17,23 @@
 //! | `polylin` | [`polylin`] | operations with a start and an end, from PolyLin and fptlin |
 //!
 //! Only Tribunal's own format has a header. In all others, the operations show the workload, and
-//! the other settings of the header have the defaults of [`Header::new`](crate::Header::new). Files
-//! that people and their programs write in EDN, JSON or tables go through four passes:
+//! the other settings of the header have the defaults of [`Header::new`](crate::Header::new).
+//!
+//! # From a file to a history
+//!
+//! 1. `Input::open` decompresses the file, and keeps its first bytes.
+//! 2. `Format::guess` finds the format from these, unless the user names it.
+//! 3. `Decoding::open` converts the text to UTF-8, removes the text that a logger put around each
+//!    line (`envelope`), and chooses the parser.
+//! 4. `read_contents` runs that parser.
+//!
+//! A parser goes through the text once. Any input gives a history, or an error with its position:
+//! nesting, texts, names and lines have maximum sizes. No byte is dropped silently (`remarks`).
+//!
+//! # Logs without a fixed layout
+//!
+//! People and their programs write EDN, JSON and tables with field names of their own choice. Such
+//! a file goes through four passes:
 //!
 //! | pass | module | makes |
 //! |---|---|---|
@@ -27,28 +42,21 @@
 //! | 3 | `pairs` | operations: each begin with its end |
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
-//! Before these passes, `envelope` removes the text that a logger put around each line. After them,
-//! `ignored` asks the user about the fields that are left, unless they cannot affect the verdict.
-//! If a model defines the operations, `own_operations` replaces the last pass. A long file of
-//! registers goes through the same passes in `batches`, so that `stream` can *pack* it: store its
-//! events in a compact form.
+//! `../words.txt` lists the usual words for fields and outcomes. If a user's model defines the
+//! operations, `own_operations` replaces the last pass. Afterwards, `ignored` asks the user about
+//! the fields that are left, unless they cannot affect the verdict. A long file of registers goes
+//! through the same passes in `batches`, so that `stream` can store its events in a compact form.
 //!
-//! The reader often has to guess, for example the unit of a time. If the file does not clearly
-//! support a guess, it becomes a [`Question`](crate::Question) for the user. `times::fit` checks
-//! the guessed units against the log, `times::steps` checks its clock, and `outcome::fit` checks
-//! its words for outcomes.
+//! Missing information, such as the unit of a time, is filled in if it has only one sensible
+//! reading, and [`History::notes`] lists these decisions. Otherwise it becomes a
+//! [`Question`](crate::Question) for the user. `times::fit` checks the guessed units against the
+//! log, `times::steps` checks its clock, and `outcome::fit` checks its words for outcomes.
 //!
-//! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` finds which
-//! files belong together. `joined_events` merges files in Tribunal's own format.
+//! No verdict rests on an order that the log does not prove (`order`). The order of events with
+//! equal times may be guessed at first, but after a violation the file is read again.
 //!
-//! Two rules hold for every format: no byte is dropped silently (`remarks`), and no order is
-//! invented (`order`).
-//!
-//! `../words.txt` lists the words that people use for fields and outcomes. Missing information is
-//! filled in if it has only one sensible reading, and [`History::notes`] lists these decisions.
-//!
-//! A reader makes a single pass over a file. Any input gives a history, or an error with its
-//! position: nesting, texts, names and lines have maximum sizes.
+//! A [`Log`] may have several files. `survey` finds which belong together, and `joined` reads their
+//! rows in turn. `joined_events` merges files in Tribunal's own format.
 
 mod ambiguity;
 mod batches;
@@ -256,8 +264,11 @@ fn detect_format(line: &str) -> Option<Format> {
 /// A file that is about to be read.
 pub struct Input {
     path: PathBuf,
+    /// The first bytes, from which the format is guessed.
     prefix: Vec<u8>,
+    /// The bytes after `prefix`.
     bytes: ByteStream,
+    /// The limits on time and memory, and the user's meanings for the file's words.
     reading: ReadOptions,
 }
 
@@ -397,12 +408,15 @@ enum Contents<'a> {
     NativeEdn(Box<NativeReader<Text<'a>>>),
     /// A file of records, whose fields go through the four passes.
     Records(Box<dyn RecordReader + 'a>),
+    /// A format with a fixed layout, and its parser.
     Other(Text<'a>, fn(Text<'a>, Vocabulary) -> ParseResult<History>),
 }
 
-/// The notes and warnings from decoding a file into plain text.
+/// The notes and warnings from decoding a file into plain text. The decoders borrow these cells,
+/// and fill them while the parser reads. `finish` collects the results.
 #[derive(Default)]
 struct Decoding {
+    /// True if the file is not UTF-8, and was read in a Windows code page.
     has_code_page: Cell<bool>,
     envelope_note: Cell<Option<String>>,
     remarks: RefCell<Remarks>,

@@ -4,6 +4,10 @@
 //! from another program has to be interpreted. Most other fields of `History` record how the import
 //! did that, so that `tribunal verify` can report its guesses, and ask the user about those that
 //! affect the verdict.
+//!
+//! An event can be located in three ways. Its *position* (`place`) counts in `events`, from 0. Its
+//! *index* is the number that the event itself carries; indices rise, but may have gaps. Its *line*
+//! is where the file has it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -56,7 +60,7 @@ pub struct History {
     /// Questions about other ways to read the file, which may change its verdict. These are the
     /// questions of [`History::asked`], with each answer written as command-line flags.
     pub questions: Vec<OpenQuestion>,
-    /// The same questions as in `questions`, with typed answers.
+    /// The same questions as in `questions`, with typed answers. `ask` adds to both lists.
     pub(crate) asked: Vec<Question>,
     /// Warnings that a verdict says less than it seems to.
     pub warnings: Vec<String>,
@@ -70,7 +74,8 @@ pub struct History {
     /// True if the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
     /// The reads that the file marks with `"final":true`, by the line and the time of their
-    /// invocation. A *final* read is made after the test has settled, and must see everything.
+    /// invocation. Unlike a position or an index, these stay the same when events are reordered. A
+    /// *final* read is made after the test has settled, and must see everything.
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.
     pub(crate) path: Option<PathBuf>,
@@ -232,7 +237,7 @@ impl History {
         (events, sources)
     }
 
-    /// Sorts the events by time.
+    /// Sorts the events by time, and numbers them again from 0.
     pub fn order_by_time(&mut self) {
         let (events, sources) = self.take_events();
         let mut all: Vec<(Event, Source)> = events.into_iter().zip(sources).collect();
@@ -243,7 +248,7 @@ impl History {
         }
     }
 
-    /// Puts events before all others.
+    /// Puts events before all others. They get the indices from 0, and the other indices move up.
     pub fn begin_with(&mut self, events: Vec<Event>) {
         self.sources
             .splice(0..0, events.iter().map(|_| Source::default()));

@@ -1,4 +1,14 @@
-//! The values of operations.
+//! `Value`: the keys, arguments and responses of operations, and their form in JSON.
+//!
+//! A number that `Int` cannot hold, such as a fraction, is a *wide* number. It is stored as a
+//! `Text` with a reserved character, the *mark*, before its digits (`numbers.rs`). With `#` for the
+//! mark:
+//!
+//! | value | `Serialize` writes | `Display` writes |
+//! |---|---|---|
+//! | `Text("#1.5")` | `1.5` | `1.5` |
+//! | `Text("#NaN")` | `"#NaN"`, because JSON has no NaN | `NaN` |
+//! | `Text("1.5")` | `"1.5"` | `"1.5"` |
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,8 +42,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// Returns a text, or the digits of a *wide* number: one that `Int` cannot hold, such as a
-    /// fraction. A wide number is stored as a `Text` with a mark before its digits.
+    /// Returns a text, or the digits of a wide number without the mark.
     #[inline]
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
@@ -95,6 +104,8 @@ impl Serialize for Value {
     }
 }
 
+/// Writes a wide number as a JSON number if every parser accepts it. Any other text is written as a
+/// string, with its mark if it has one.
 fn serialize_text<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
     if let Some(digits) = numbers::digits_in(text)
         && numbers::fits_json(digits)
@@ -157,7 +168,8 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(i64::try_from(value).map_or_else(as_wide, Value::Int))
     }
 
-    // The parser may have rounded the number. `numbers::from_json` prevents that.
+    // The parser may have rounded a large whole number by now. To keep such numbers exact, callers
+    // parse with `numbers::from_json`.
     fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
         Ok(Value::from_float(value))
     }

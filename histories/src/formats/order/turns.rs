@@ -15,8 +15,9 @@
 //! b2, which may be false. So the parent module either drops such turns, or guesses their order:
 //!
 //! 1. `Turns::find` lists the turns.
-//! 2. `apply` marks the turns to keep. The second call of a kept turn stays on the process of the
-//!    first, and so follows it. Any other moves to another process, where the two calls overlap.
+//! 2. `apply` marks the turns to keep. The two calls of a kept turn stay on one process, so the
+//!    second follows the first. If a turn is dropped, its second call later gets another process,
+//!    so that the two calls overlap.
 //! 3. If all turns are kept, each gets a `turn_rank`, by which the turns of its tick are sorted.
 //!    `follow_lines` makes the most likely guess. `interleave` makes any one of the `count_guesses`
 //!    possible guesses, so that `tribunal verify` can try them all.
@@ -24,7 +25,10 @@
 //! A log may record only one time of each call, and a rounded duration. The other time is then
 //! *computed*, and moved outwards by up to the *slack* to allow for the rounding. `Slack::OfBegins`
 //! means that the starts are computed, and `Slack::OfEnds` the ends. Two calls that overlap by no
-//! more than the slack form a turn too.
+//! more than the slack form a turn too. With computed ends and a slack of 2, a call from 1 to 7 and
+//! a call from 5 form a turn at 5.
+//!
+//! A call's `place` is its position in the file, which the comments call its *line*.
 
 use std::collections::BTreeSet;
 
@@ -86,16 +90,25 @@ impl Slack {
 }
 
 impl Turns {
-    /// Finds the turns. Sorts the calls by their times, and equal ones by their lines.
+    /// Finds the turns. Sorts the calls by their times, and equal ones by their lines. Then
+    /// compares each call with the previous call of its client:
+    ///
+    /// | the previous call ends | conclusion |
+    /// |---|---|
+    /// | in an earlier tick than this one begins | the times order them, so no turn is needed |
+    /// | in the same tick, or later within the slack | a turn |
+    /// | later than that | several threads share the name, so this client has no turns at all |
     pub(super) fn find(calls: &mut [CallSpan], slack: Slack) -> Turns {
         calls.sort_unstable_by_key(|it| (slack.recorded_times(it), it.place));
 
         let mut found = Turns::default();
+        // The position of each client's previous call.
         let mut last_calls = FxHashMap::default();
         // The clients whose calls overlap, so that they must be several threads.
         let mut shared_names = FxHashSet::default();
         // The clients with two calls that have equal times, so that only their lines order them.
         let mut ordered_by_lines = FxHashSet::default();
+        // True if some client's lines are not in the order of their times.
         let mut are_lines_mixed = false;
         let mut long_calls = 0;
         for (call, begun) in calls.iter().zip(0..) {
@@ -106,12 +119,10 @@ impl Turns {
             let last = &calls[ended as usize];
             are_lines_mixed |= last.place > call.place;
             long_calls += usize::from(!slack.may_be_instant(call));
-            // Go on only if the previous call reaches this one.
             let Some(end) = last.end.filter(|end| *end >= call.begin) else {
                 continue;
             };
 
-            // An overlap beyond the slack is real, so several threads share this name.
             let overlap = end - call.begin;
             if overlap > slack.width() {
                 shared_names.insert(client);
@@ -171,7 +182,8 @@ impl Turns {
         Vec::from_iter(clients)
     }
 
-    /// Keeps the turns of all untied ticks. In a tied tick, keeps only those of the clients that
+    /// Makes the two calls of every turn meet at its time, and sets `takes_turn` for the turns to
+    /// keep. These are all turns of untied ticks, and in a tied tick those of the clients that
     /// `wins_tie` accepts.
     pub(super) fn apply(&self, calls: &mut [CallSpan], wins_tie: impl Fn(u64) -> bool) {
         for tick in self.ticks() {
@@ -188,8 +200,9 @@ impl Turns {
         }
     }
 
-    /// Ranks the turns of each tick by their lines. A client writes its line between its calls, so
-    /// if all share one file, a correct system has an order that fits this guess.
+    /// Ranks the turns of each tick by their lines. A client writes a line after one call has ended
+    /// and before its next begins, that is, during its turn. So if all clients write to one file,
+    /// the lines show the real order of the turns, and this guess causes no false violation.
     pub(super) fn follow_lines(&self, calls: &mut [CallSpan]) {
         // If the lines are sorted by their starts, each was written when its call began. Otherwise
         // it was written when its call ended.
@@ -224,7 +237,8 @@ impl Turns {
     }
 
     /// Returns an upper bound on the number of ways to interleave the turns of different clients.
-    /// In each tick, any of its clients may come next, except for the last turn.
+    /// Each turn of a tick is a choice among its clients, except the last, for which only one
+    /// client is left. A tick with three turns of two clients gives 2².
     pub(super) fn count_guesses(&self) -> usize {
         let ways = self.ticks().map(|tick| {
             by_client(tick)
@@ -252,6 +266,7 @@ impl Turns {
         }
     }
 
+    /// Returns the turns, grouped by their tick.
     fn ticks(&self) -> impl Iterator<Item = &[Turn]> {
         self.turns.chunk_by(|one, other| one.time == other.time)
     }

@@ -10,6 +10,11 @@
 //! 3. Otherwise use the ratio that a person would expect, unless another one is a serious rival.
 //! 4. Otherwise stop, and ask the user.
 //!
+//! The tests of step 2 (`Fit`) compare each call with the *gap* until its client's next call. For
+//! example, a client begins a call every 3,000,000 ticks, and each "took" about 2. With a ratio of
+//! 3, each call would outlast hundreds of later ones. With 2, the calls fill most of the gaps. With
+//! 1 or 0, the client would be idle nearly all the time, which is possible but less likely.
+//!
 //! The size of a time is a hint, but no proof. For about an hour after each boot, nanoseconds since
 //! boot look like milliseconds since 1970.
 
@@ -44,17 +49,21 @@ pub(super) type Ratio = i32;
 /// The two fields that say when a call was, with the units that are certain.
 #[derive(Debug)]
 pub(in crate::formats) struct TimeFields {
+    /// The name of the field with the time.
     time: String,
+    /// True if that time is the call's start, and false if it is its end.
     is_start: bool,
     time_unit: Option<Unit>,
+    /// The name of the field with the duration.
     duration: String,
     duration_unit: Option<Unit>,
 }
 
-/// The unit of the durations of a file.
+/// The result of `decide`: the knowledge that converts a file's durations to the unit of its times.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::formats) enum DurationScale {
-    /// The durations have units. Holds the unit of the times.
+    /// Each duration has a unit, and they may differ, as `5ms` and `2s` do. Holds the unit of the
+    /// times.
     OfTimes(Unit),
     /// The durations have no unit. Holds the ratio to the times.
     Ratio(Ratio),
@@ -126,7 +135,8 @@ impl<'a> WrittenTime<'a> {
 }
 
 impl DurationScale {
-    /// Returns the ratio that converts a duration with this unit to the unit of the times.
+    /// Returns the ratio that converts a duration with this unit to the unit of the times. Returns
+    /// `None` if this duration has a unit and the file's first has none, or the other way round.
     pub(super) fn ratio_for(self, unit: Option<Unit>) -> Option<Ratio> {
         match (self, unit) {
             (DurationScale::OfTimes(times), Some(unit)) => Some(times - unit),
@@ -209,14 +219,16 @@ pub(super) fn decide(
 /// takes the times to count from 1970. Under the larger ratio, they count from a boot, in a finer
 /// unit.
 fn is_rival_of_epoch(larger: Ratio, expected: Ratio, fit: &Fit) -> bool {
-    // The larger ratio keeps the clients busy, and the expected one leaves them idle. It surely
-    // does so if it makes the calls a million times shorter.
+    // One sign is that the clients are busy under the larger ratio, and idle under the expected
+    // one. If the ratios differ by 2 or more, the expected calls are at least a million times
+    // shorter, so the clients are certainly idle.
     let is_expected_idle = larger > expected + 1 || fit.may_be_idle(expected);
     if is_expected_idle && fit.fills_gaps(larger) {
         return true;
     }
-    // Or the larger ratio predicts the times between calls better. Or, with the next smaller ratio,
-    // reads would end before their writes begin.
+    // Or the larger ratio predicts the times between calls better. Or the ratio just below it is
+    // too small, because reads would end before the writes of their values begin. The expected
+    // ratio is at most that one.
     fit.is_favoured(larger) || fit.reads_the_future(larger - 1)
 }
 
@@ -316,10 +328,13 @@ impl Units<'_> {
         let has_rival = if self.has_strong_expectation() {
             larger.any(|it| is_rival_of_epoch(it, expected, fit))
         } else {
-            // The expectation is weak, so any larger ratio that fits is a rival. A smaller one is a
-            // rival if the expected calls would overlap, or if only the duration names its unit:
-            // the times may well have another. That does not hold for an example that was written
-            // by hand, with a few lines and whole numbers.
+            // The expectation is weak, so each of these is enough for a doubt:
+            //
+            // - A larger ratio fits.
+            // - Under the expected ratio, a client's calls would overlap.
+            // - A smaller ratio fits, and only the duration names its unit, so the times may well
+            //   have another. But an example that was written by hand, with a few lines and whole
+            //   numbers, is taken to have one unit.
             let looks_recorded = self.has_fractions || fit.has_many_gaps();
             let may_be_smaller = self.duration_unit.is_some()
                 && fitting.iter().any(|it| *it < expected)
@@ -349,6 +364,7 @@ impl Units<'_> {
         names
     }
 
+    /// Returns the note that tells the user which units were inferred.
     fn describe(&self, ratio: Ratio) -> String {
         let names = self.names_with_units(ratio).into_iter();
         let names =
