@@ -1,5 +1,12 @@
-//! Decompresses files, and converts them to UTF-8. The first bytes determine the compression,
-//! whatever the name of the file. Every source is read only once, so it can be a pipe.
+//! Turns the file that the user gives to `tribunal verify` into a stream of UTF-8 text, in two
+//! stages:
+//!
+//! 1. `open` removes zip and gzip compression, and converts UTF-16. The first bytes determine the
+//!    format, whatever the name of the file. Known binary formats get an error with a remedy.
+//! 2. `decode_code_page` repairs text as spreadsheets write it: in a Windows code page, or with the
+//!    line ends of old Macs. The caller adds this stage once it knows the format of the text.
+//!
+//! Every source is read only once, so it can be a pipe.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -47,8 +54,9 @@ const NOT_TEXT: &[(&[u8], &str)] = &[
 
 const STDIN: [&str; 2] = ["-", "/dev/stdin"];
 
-/// Opens a file, a pipe or standard input. A pipe has a time limit. For a folder of etcd's
-/// robustness tests, reads the operations of all clients.
+/// Opens a file, a pipe or standard input. A pipe may never end, so it is read only until `time`
+/// has passed since `begun`. etcd's robustness tests leave a folder with one file for each client,
+/// and these files are read one after the other.
 pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<ByteStream> {
     let time = time.unwrap_or(Duration::MAX);
     if STDIN.iter().any(|name| path == Path::new(name)) {
@@ -66,6 +74,8 @@ pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::R
     if !file.metadata()?.is_file() {
         return unpack(Box::new(read_pipe(file, begun, time)), 0);
     }
+
+    // `unpack` would copy a whole zip file into memory. A regular file can seek, which saves that.
     let prefix = read_prefix(&mut file, 4)?;
     file.seek(SeekFrom::Start(0))?;
     match &prefix[..] {
@@ -74,6 +84,7 @@ pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::R
     }
 }
 
+/// The first bytes of a zip file.
 const ZIP: &[u8] = b"PK\x03\x04";
 
 /// Removes the compression and the UTF-16 encoding that the first bytes reveal. `depth` is the
@@ -90,13 +101,13 @@ fn unpack(mut bytes: ByteStream, depth: usize) -> io::Result<ByteStream> {
         return Err(io::Error::other(format!("it {what}")));
     }
     let is_gzip = prefix.starts_with(b"\x1f\x8b");
-    let utf_16 = utf_16_is_little_endian(&prefix);
+    let utf_16 = detect_utf_16(&prefix);
     let whole = Cursor::new(prefix).chain(bytes);
+    if is_gzip && depth < DEPTH_MAX {
+        return unpack(Box::new(MultiGzDecoder::new(whole)), depth + 1);
+    }
     match utf_16 {
-        _ if is_gzip && depth < DEPTH_MAX => {
-            unpack(Box::new(MultiGzDecoder::new(whole)), depth + 1)
-        }
-        Some(is_little) => Ok(Box::new(decode_utf_16(whole, is_little))),
+        Some(order) => Ok(Box::new(decode_utf_16(whole, order))),
         None => Ok(Box::new(whole)),
     }
 }
@@ -120,10 +131,12 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
             files.push((name, entry.wayfinder(), entry.compression_method()));
         }
     }
+
     let is_history =
         |name: &str| name[name.rfind('/').map_or(0, |at| at + 1)..].starts_with("history.");
     let histories = files.iter().filter(|(name, ..)| is_history(name));
-    // Of several files of one run, the most detailed format comes first.
+    // A run may have its history in several formats. Prefer the most detailed, which comes first
+    // here. The empty text matches any other name.
     let endings = [".jsonl", ".edn", ".json", ".txt", ""];
     let best = histories.min_by_key(|(name, ..)| endings.iter().position(|it| name.contains(it)));
     let names = files.iter().map(|(name, ..)| name.as_str());
@@ -142,13 +155,13 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
             )));
         }
     };
+
     // Read the entry's compressed bytes straight from the file, as a stream.
     let entry = archive.get_entry(entry).map_err(io::Error::other)?;
-    // The offsets in the file at which the entry's bytes begin and end.
-    let (prefix, ends) = entry.compressed_data_range();
+    let (start, end) = entry.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
-    file.seek(SeekFrom::Start(prefix))?;
-    let bytes = file.take(ends.saturating_sub(prefix));
+    file.seek(SeekFrom::Start(start))?;
+    let bytes = file.take(end.saturating_sub(start));
     match method {
         CompressionMethod::STORE => Ok(Box::new(bytes)),
         CompressionMethod::DEFLATE => Ok(Box::new(DeflateDecoder::new(bytes))),
@@ -179,104 +192,134 @@ pub(crate) fn read_chunks(mut next: impl FnMut() -> io::Result<Option<Vec<u8>>>)
     })
 }
 
-/// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns true for
-/// little-endian, false for big-endian, and `None` for other encodings.
-fn utf_16_is_little_endian(prefix: &[u8]) -> Option<bool> {
+#[derive(Clone, Copy)]
+enum ByteOrder {
+    LittleEndian,
+    BigEndian,
+}
+
+/// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text.
+fn detect_utf_16(prefix: &[u8]) -> Option<ByteOrder> {
     match prefix {
-        [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(true),
-        [0xfe, 0xff, ..] | [0, 1..=255, 0, 1..=255, ..] => Some(false),
+        [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(ByteOrder::LittleEndian),
+        [0xfe, 0xff, ..] | [0, 1..=255, 0, 1..=255, ..] => Some(ByteOrder::BigEndian),
         _ => None,
     }
 }
 
 /// Converts UTF-16 to UTF-8.
-fn decode_utf_16(mut source: impl Read, is_little: bool) -> impl Read {
-    // The first half of a surrogate pair.
-    let mut high = None;
+fn decode_utf_16(mut source: impl Read, order: ByteOrder) -> impl Read {
+    // The first half of a surrogate pair, if the previous chunk ended with one.
+    let mut high_surrogate = None;
     read_chunks(move || {
         let bytes = read_prefix(&mut source, 1 << 12)?;
-        let units = bytes.chunks(2).map(|pair| match (pair, is_little) {
-            ([one, other], true) => u16::from_le_bytes([*one, *other]),
-            ([one, other], false) => u16::from_be_bytes([*one, *other]),
-            // An odd byte at the end is invalid.
+        let units = bytes.chunks(2).map(|pair| match (pair, order) {
+            ([one, other], ByteOrder::LittleEndian) => u16::from_le_bytes([*one, *other]),
+            ([one, other], ByteOrder::BigEndian) => u16::from_be_bytes([*one, *other]),
+            // An odd byte at the end is invalid, and becomes the replacement character.
             _ => 0xfffd,
         });
-        let mut units: Vec<u16> = high.take().into_iter().chain(units).collect();
+        let mut units: Vec<u16> = high_surrogate.take().into_iter().chain(units).collect();
         // Keep a surrogate pair together across chunks.
         if !bytes.is_empty() {
-            high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
+            high_surrogate = units.pop_if(|last| (0xd800..0xdc00).contains(last));
         }
         let text = String::from_utf16_lossy(&units);
+        // Drop the byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        Ok((!bytes.is_empty() || !text.is_empty()).then(|| text.into()))
+        let has_ended = bytes.is_empty() && text.is_empty();
+        Ok((!has_ended).then(|| text.into()))
     })
 }
 
 /// The characters of Windows-1252 from 0x80 to 0x9f, where it differs from Unicode.
-const WINDOWS: [char; 32] = [
+const WINDOWS_1252: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
     '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-/// Converts line ends to newlines, and bytes that are not UTF-8 from a Windows code page, as
-/// spreadsheets write them. The wrong code page would only change how values look, because each
-/// byte still becomes its own character. The first such byte sets `was_needed`.
+/// The line ends of a text.
+#[derive(Clone, Copy, PartialEq)]
+enum LineEnds {
+    /// A newline, with or without a carriage return before it.
+    Newline,
+    /// Only a carriage return, as on old Macs.
+    Return,
+}
+
+impl LineEnds {
+    fn of(text: &[u8]) -> LineEnds {
+        match text.contains(&b'\r') && !text.contains(&b'\n') {
+            true => LineEnds::Return,
+            false => LineEnds::Newline,
+        }
+    }
+}
+
+/// Repairs text as spreadsheets write it:
+///
+/// - Each byte that is not valid UTF-8 is read as a character of Windows-1252, and sets
+///   `was_needed`. The file may really use another code page. That only changes how values look:
+///   different bytes still become different characters.
+/// - If lines end with only a carriage return, that becomes a newline.
 pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -> impl Read {
-    // The beginning of an incomplete character.
-    let mut rest = Vec::new();
-    // True if lines end with a carriage return only, as on old Macs. The first chunk decides.
-    let mut ends_with_returns = None;
+    // The first bytes of a character that the next chunk may complete.
+    let mut incomplete = Vec::new();
+    // Unknown until the first chunk is read, which decides for the whole text.
+    let mut line_ends: Option<LineEnds> = None;
     let mut decoded = Cursor::new(Vec::new());
     FnReader(move |into: &mut [u8]| {
         while decoded.fill_buf()?.is_empty() && !into.is_empty() {
-            let mut bytes = if ends_with_returns.is_none() {
+            let mut bytes = if line_ends.is_none() {
                 read_prefix(&mut source, 1 << 12)?
             } else {
                 // Most text needs no change, and so no copy.
                 let count = source.read(into)?;
-                if rest.is_empty() && ends_with_returns == Some(false) && into[..count].is_ascii() {
+                if incomplete.is_empty()
+                    && line_ends == Some(LineEnds::Newline)
+                    && into[..count].is_ascii()
+                {
                     return Ok(count);
                 }
                 into[..count].to_vec()
             };
-            if bytes.is_empty() && rest.is_empty() {
+            if bytes.is_empty() && incomplete.is_empty() {
                 break;
             }
 
-            let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
-            if *ends_with_returns.get_or_insert_with(has_returns) {
+            if *line_ends.get_or_insert_with(|| LineEnds::of(&bytes)) == LineEnds::Return {
                 for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
                     *byte = b'\n';
                 }
             }
-            decoded = Cursor::new(decode_chunk(&bytes, &mut rest, was_needed));
+            decoded = Cursor::new(decode_chunk(&bytes, &mut incomplete, was_needed));
         }
         decoded.read(into)
     })
 }
 
-/// Converts one chunk to UTF-8. `rest` carries an incomplete character from the end of one chunk to
-/// the next. An empty chunk marks the end of the text.
-fn decode_chunk(chunk: &[u8], rest: &mut Vec<u8>, was_needed: &Cell<bool>) -> Vec<u8> {
-    let bytes = [&std::mem::take(rest), chunk].concat();
-    let (mut text, mut left) = (Vec::new(), &bytes[..]);
-    while let Err(error) = std::str::from_utf8(left) {
-        let (good, bad) = left.split_at(error.valid_up_to());
+/// Converts one chunk to UTF-8. `incomplete` carries the first bytes of a character from the end of
+/// one chunk to the next. An empty chunk marks the end of the text.
+fn decode_chunk(chunk: &[u8], incomplete: &mut Vec<u8>, was_needed: &Cell<bool>) -> Vec<u8> {
+    let bytes = [&std::mem::take(incomplete), chunk].concat();
+    let (mut text, mut undecoded) = (Vec::new(), &bytes[..]);
+    while let Err(error) = std::str::from_utf8(undecoded) {
+        let (good, bad) = undecoded.split_at(error.valid_up_to());
         // The chunk ends within a character, which the next chunk may complete.
         if error.error_len().is_none() && !chunk.is_empty() {
-            (left, *rest) = (good, bad.to_vec());
+            (undecoded, *incomplete) = (good, bad.to_vec());
             break;
         }
         let character = match bad[0] {
-            byte @ 0x80..0xa0 => WINDOWS[usize::from(byte - 0x80)],
+            byte @ 0x80..0xa0 => WINDOWS_1252[usize::from(byte - 0x80)],
             byte => char::from(byte),
         };
         text.extend_from_slice(good);
         text.extend(character.encode_utf8(&mut [0; 4]).bytes());
         was_needed.set(true);
-        left = &bad[1..];
+        undecoded = &bad[1..];
     }
-    [&text, left].concat()
+    [&text, undecoded].concat()
 }
 
 #[cfg(test)]

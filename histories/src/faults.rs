@@ -1,10 +1,12 @@
-//! The faults in a history, each with its start and end.
+//! Turns the nemesis's events in a history into faults, each with its start and end, so that
+//! reports can show which faults were active around a violation.
 //!
 //! Tribunal's nemesis records each fault twice, with the same number: before it is installed, and
 //! when it is over. Other tools have no such number, so their events are paired by their names:
 //!
 //! 1. Jepsen's nemeses have fixed pairs: `start` and `stop`, `start-X` and `stop-X`, `pause` and
-//!    `resume`, and `kill` and `start`. So `start` can both begin a fault and end one.
+//!    `resume`, and `kill` and `start`. So `start` has two meanings: it ends a kill if one is open,
+//!    and otherwise begins a fault.
 //! 2. Other names are paired if they alternate, as `partition` and `heal` do.
 //! 3. Every remaining event is a fault without a duration.
 
@@ -21,7 +23,8 @@ pub struct FaultSpan<'a> {
     pub last: Option<&'a Event>,
     /// True if the fault is a single event without a known end.
     pub is_moment: bool,
-    /// The fault's shape and targets; for a single event, its value.
+    /// The values that describe the fault. For Tribunal's nemesis, these are its shape and targets,
+    /// such as `isolate-leader` and `n1`. For other tools, this is the value of one of its events.
     pub words: Vec<&'a Value>,
 }
 
@@ -42,16 +45,18 @@ pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
             numbered.entry(number).or_default().push(event);
         }
     }
-    let others = Vec::from_iter(history.nemesis().filter(|event| event.fault.is_none()));
-    let names = BTreeSet::from_iter(others.iter().map(|event| event.f.as_str()));
-    // Pair Jepsen's known names first, and the remaining names if they alternate.
-    let (known, unknown): (Vec<&Event>, Vec<&Event>) = others
+
+    let unnumbered = Vec::from_iter(history.nemesis().filter(|event| event.fault.is_none()));
+    let names = BTreeSet::from_iter(unnumbered.iter().map(|event| event.f.as_str()));
+    let (in_jepsens_pairs, rest): (Vec<&Event>, Vec<&Event>) = unnumbered
         .iter()
         .partition(|event| has_partner(&event.f, &names));
-    let mut faults = match alternating_faults(&unknown) {
-        Some(paired) => [jepsen_faults(known.into_iter()), paired].concat(),
-        None => jepsen_faults(others.into_iter()),
+    let mut faults = match alternating_faults(&rest) {
+        Some(paired) => [jepsen_faults(in_jepsens_pairs.into_iter()), paired].concat(),
+        // The rest does not alternate, so rules 1 and 3 apply to all events.
+        None => jepsen_faults(unnumbered.into_iter()),
     };
+
     faults.extend(numbered.values().filter_map(|events| numbered_span(events)));
     faults.retain(|fault| fault.first.index <= until);
     faults.sort_by_key(|fault| fault.first.index);
@@ -81,19 +86,21 @@ fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
 /// Builds faults from the unnumbered events of other tools, by Jepsen's names for start and end.
 ///
 /// Jepsen records everything twice: the request, and its completion. So `kill kill start start` is
-/// one fault, from the first event to the last.
+/// one fault, from the first event to the last. An event whose name has no such end becomes a fault
+/// without a duration.
 fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'a>> {
     let mut faults: Vec<FaultSpan<'a>> = Vec::new();
     // For a name such as `resume`, the position in `faults` of the latest fault that it ends.
     let mut latest_by_end: BTreeMap<String, usize> = BTreeMap::new();
     let mut last_name = "";
     for event in events {
-        // An event may end an open fault. Its completion then moves that end.
+        // An event may end an open fault. If the same name follows at once, that is the completion
+        // of the request, and the fault ends there instead.
         let is_completion = std::mem::replace(&mut last_name, &event.f) == event.f;
-        if let Some(&place) = latest_by_end.get(&event.f)
-            && (faults[place].last.is_none() || is_completion)
+        if let Some(&position) = latest_by_end.get(&event.f)
+            && (faults[position].last.is_none() || is_completion)
         {
-            faults[place].last = Some(event);
+            faults[position].last = Some(event);
             continue;
         }
 
@@ -106,9 +113,11 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
             words: Vec::from_iter(Some(&event.value).filter(|value| **value != Value::Null)),
         };
         let latest_of_kind = end.as_ref().and_then(|end| latest_by_end.get(end));
-        match latest_of_kind.filter(|&&place| faults[place].last.is_none()) {
+        match latest_of_kind.filter(|&&position| faults[position].last.is_none()) {
             // Often the request has no value, and only its completion says which nodes were hit.
-            Some(&place) if faults[place].words.is_empty() => faults[place].words = span.words,
+            Some(&position) if faults[position].words.is_empty() => {
+                faults[position].words = span.words
+            }
             Some(_) => {}
             None => {
                 latest_by_end.extend(end.map(|end| (end, faults.len())));
@@ -137,7 +146,8 @@ fn has_partner(name: &str, names: &BTreeSet<&str>) -> bool {
 /// Pairs events into faults if they alternate between names that only begin a fault and names that
 /// only end one. Returns `None` otherwise.
 fn alternating_faults<'a>(events: &[&'a Event]) -> Option<Vec<FaultSpan<'a>>> {
-    // A request and its completion are one turn.
+    // Consecutive events with one name, such as a request and its completion, are one *turn*. The
+    // turns 0, 2, 4, … must begin faults, and the turns 1, 3, 5, … must end them.
     let turns = Vec::from_iter(events.chunk_by(|one, next| one.f == next.f));
     let names_from =
         |first| BTreeSet::from_iter(turns.iter().skip(first).step_by(2).map(|turn| &turn[0].f));
@@ -145,11 +155,10 @@ fn alternating_faults<'a>(events: &[&'a Event]) -> Option<Vec<FaultSpan<'a>>> {
     if !turns.len().is_multiple_of(2) {
         return None;
     }
-    let ends = names_from(1);
-    if ends.is_empty()
-        || !ends.is_disjoint(&names_from(0))
-        || ends.iter().any(|name| end_of(name).is_some())
-    {
+    let (beginnings, ends) = (names_from(0), names_from(1));
+    // In `kill pause`, the pause is another fault, and not the end of the kill.
+    let has_known_beginning_as_end = ends.iter().any(|name| end_of(name).is_some());
+    if ends.is_empty() || !ends.is_disjoint(&beginnings) || has_known_beginning_as_end {
         return None;
     }
 

@@ -5,6 +5,10 @@
 //! shorter script, or one with smaller numbers, gives a simpler history, so a failed test can
 //! shrink it.
 //!
+//! With three clients, the number 14 is a move of client 2 (14 % 3), with the *choice* 4 (14 / 3).
+//! The choice serves as the move's source of randomness. An operation usually takes three moves of
+//! its client: the invocation, the effect and the completion.
+//!
 //! The object is implemented independently of the checkers' specifications, because it is used to
 //! test them.
 
@@ -73,22 +77,23 @@ impl Object {
 /// Generates a linearizable history. Each number of the script is one move of a client.
 pub fn linearizable(shape: &Shape, script: &[u32]) -> crate::History {
     let clients = shape.processes.max(1);
-    let mut cluster = RegisterSim {
+    let mut simulation = RegisterSim {
         shape,
-        values: BTreeMap::new(),
+        store: BTreeMap::new(),
         clients: (0..clients).map(|_| ClientPhase::Idle).collect(),
         late: Vec::new(),
-        value_next: 0,
+        latest_value: 0,
         log: EventLog::new(clients),
     };
     for &number in script {
-        cluster.step((number % clients) as usize, number / clients);
+        simulation.step((number % clients) as usize, number / clients);
     }
-    crate::History::new(shape.header.clone(), cluster.log.events)
+    crate::History::new(shape.header.clone(), simulation.log.events)
 }
 
 /// Generates a history with one violation: a read of a value that was never written, or that was
-/// overwritten before the read began. `choice` selects which one, and where.
+/// overwritten before the read began. An even `choice` selects the former, if there is a read to
+/// change. The rest of `choice` selects the place.
 pub fn violating(shape: &Shape, script: &[u32], choice: u32) -> crate::History {
     let mut history = linearizable(shape, script);
     let place = (choice / 2) as usize;
@@ -119,6 +124,7 @@ fn is_completed_read(event: &Event) -> bool {
 /// A stale read by a single client: two writes, and a read of the first value.
 fn stale_read(shape: &Shape) -> Vec<Event> {
     let functions = shape.object.functions();
+    let (read, write) = (functions[0], functions[1]);
     let event = |kind, f: &str, value: Value| Event {
         key: Some(0.into()),
         ..Event::new(Process::Client(u64::MAX), kind, f, value)
@@ -126,16 +132,16 @@ fn stale_read(shape: &Shape) -> Vec<Event> {
     let mut events = Vec::new();
     for written in [OVERWRITTEN, OVERWRITING] {
         for kind in [Kind::Invoke, Kind::Ok] {
-            events.push(event(kind, functions[1], written.into()));
+            events.push(event(kind, write, written.into()));
         }
     }
-    events.push(event(Kind::Invoke, functions[0], Value::Null));
-    events.push(event(Kind::Ok, functions[0], OVERWRITTEN.into()));
+    events.push(event(Kind::Invoke, read, Value::Null));
+    events.push(event(Kind::Ok, read, OVERWRITTEN.into()));
     events
 }
 
-/// Returns true if this move ends an operation with `info`. An operation takes two moves, so each
-/// has half the requested probability.
+/// Returns true if this move ends an operation with `info`. That can happen in either of the
+/// two moves after the invocation, so each has half the requested probability.
 fn is_lost(one_in: u32, choice: u32) -> bool {
     // The move is lost for one remainder of `2 * one_in`. With a `one_in` of 1, the remainder is
     // never 2, so no operation is lost.
@@ -173,11 +179,13 @@ impl EventLog {
 /// Simulates clients on a correct store, one move at a time.
 struct RegisterSim<'a> {
     shape: &'a Shape,
-    values: BTreeMap<i64, Value>,
+    /// The current value of each key.
+    store: BTreeMap<i64, Value>,
     clients: Vec<ClientPhase>,
     /// Operations that ended with `info` and may still take effect.
     late: Vec<GeneratedOp>,
-    value_next: i64,
+    /// The latest value that was handed out, if every write has a new one.
+    latest_value: i64,
     log: EventLog,
 }
 
@@ -198,11 +206,11 @@ struct GeneratedOp {
 }
 
 impl RegisterSim<'_> {
-    /// Makes one move of the client `at`. The remainders of `choice` decide which: for example,
+    /// Makes one move of a client. The remainders of `choice` decide which: for example,
     /// `choice % 11 == 1` holds for about one move in 11.
-    fn step(&mut self, at: usize, choice: u32) {
+    fn step(&mut self, client: usize, choice: u32) {
         let ends_with_info = || is_lost(self.shape.info_one_in, choice);
-        match std::mem::replace(&mut self.clients[at], ClientPhase::Idle) {
+        match std::mem::replace(&mut self.clients[client], ClientPhase::Idle) {
             // Sometimes an operation that ended with `info` takes effect late.
             ClientPhase::Idle if choice % 11 == 1 && !self.late.is_empty() => {
                 let call = self.late.swap_remove(choice as usize % self.late.len());
@@ -210,30 +218,34 @@ impl RegisterSim<'_> {
             }
             ClientPhase::Idle => {
                 let call = self.draw_op(choice);
-                self.record(at, Kind::Invoke, &call);
-                self.clients[at] = ClientPhase::Waiting(call);
+                self.record(client, Kind::Invoke, &call);
+                self.clients[client] = ClientPhase::Waiting(call);
             }
             ClientPhase::Waiting(call) if ends_with_info() => {
-                self.record(at, Kind::Info, &call);
+                self.record(client, Kind::Info, &call);
                 self.late.push(call);
             }
-            // A cas fails only on a mismatch, because the header may say that its failure observed
-            // the value.
+            // Sometimes an operation fails for no reason. A cas must not, because the history's
+            // header may say that a failed cas has seen another value.
             ClientPhase::Waiting(call) if choice % 7 == 1 && call.f != "cas" => {
-                self.record(at, Kind::Fail, &call);
+                self.record(client, Kind::Fail, &call);
             }
             ClientPhase::Waiting(call) => {
                 let answer = self.apply(&call);
-                self.clients[at] = ClientPhase::Done(call, answer);
+                self.clients[client] = ClientPhase::Done(call, answer);
             }
-            ClientPhase::Done(call, _) if ends_with_info() => self.record(at, Kind::Info, &call),
+            ClientPhase::Done(call, _) if ends_with_info() => {
+                self.record(client, Kind::Info, &call)
+            }
             ClientPhase::Done(call, Some(value)) => {
-                self.record(at, Kind::Ok, &GeneratedOp { value, ..call })
+                self.record(client, Kind::Ok, &GeneratedOp { value, ..call })
             }
-            ClientPhase::Done(call, None) => self.record(at, Kind::Fail, &call),
+            ClientPhase::Done(call, None) => self.record(client, Kind::Fail, &call),
         }
     }
 
+    /// Chooses an operation. Each decision takes a remainder of `choice`, and leaves the quotient
+    /// for the next.
     fn draw_op(&mut self, choice: u32) -> GeneratedOp {
         let functions = self.shape.object.functions();
         let f = functions[choice as usize % functions.len()];
@@ -256,21 +268,21 @@ impl RegisterSim<'_> {
         if self.shape.values > 0 {
             return i64::from(choice % self.shape.values).into();
         }
-        self.value_next += 1;
-        self.value_next.into()
+        self.latest_value += 1;
+        self.latest_value.into()
     }
 
     /// The expected value of a cas, usually the current one, because few would succeed otherwise.
     fn cas_from(&self, key: i64, choice: u32) -> Value {
         match self.shape.values {
             values @ 1.. if choice.is_multiple_of(3) => i64::from(choice / 3 % values).into(),
-            _ => self.values.get(&key).cloned().unwrap_or_default(),
+            _ => self.store.get(&key).cloned().unwrap_or_default(),
         }
     }
 
     /// Applies an operation, and returns its result; `None` if it fails.
     fn apply(&mut self, call: &GeneratedOp) -> Option<Value> {
-        let held = self.values.entry(call.key).or_default();
+        let held = self.store.entry(call.key).or_default();
         match call.f {
             "read" | "get" => return Some(held.clone()),
             "cas" => match &call.value {
@@ -287,9 +299,10 @@ impl RegisterSim<'_> {
         Some(call.value.clone())
     }
 
-    fn record(&mut self, at: usize, kind: Kind, call: &GeneratedOp) {
+    fn record(&mut self, client: usize, kind: Kind, call: &GeneratedOp) {
         let key = Some(call.key.into());
-        self.log.record(at, kind, call.f, key, call.value.clone());
+        self.log
+            .record(client, kind, call.f, key, call.value.clone());
     }
 }
 

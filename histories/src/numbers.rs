@@ -1,15 +1,23 @@
-//! Numbers that [`Value::Int`] cannot hold: fractions, whole numbers beyond 64 bits, NaN and the
+//! Numbers that [`Value::Int`] cannot hold: fractions, whole numbers beyond `i64`, NaN and the
 //! infinities. They are called *wide* numbers here.
 //!
-//! A wide number is a [`Value::Text`] with a mark before its digits, because a new variant would
+//! A wide number is a [`Value::Text`] with `MARK` before its digits, because a new variant would
 //! break every `match` on a value. Checkers treat it like any other scalar, and it differs from the
-//! text with the same digits. JSON has the bare number, except for those that most parsers refuse,
-//! such as NaN. They keep their mark and their quotes.
+//! text with the same digits. When a value is serialized, the number loses its mark again, unless
+//! most JSON parsers would refuse it. With `#` for the mark:
 //!
-//! Each number has one spelling, so `1.50` equals `1.5`, and `3.0` is the whole number 3. Whole
-//! numbers are exact, and a fraction is the nearest number of 64 bits.
+//! | JSON that is read | value | JSON that is written |
+//! |---|---|---|
+//! | `1.50` | `Text("#1.5")` | `1.5` |
+//! | `3.0` | `Int(3)` | `3` |
+//! | `NaN` | `Text("#NaN")` | `"#NaN"` |
+//! | `"1.5"` | `Text("1.5")` | `"1.5"` |
 //!
-//! Parse all JSON that contains values with `from_json`, so that a number stays a number.
+//! Each number has one spelling, so equal numbers are equal values. Whole numbers are exact, and a
+//! fraction is the nearest `f64`.
+//!
+//! Parse all JSON that contains values with `from_json`. Plain `serde_json` would round large
+//! numbers, and refuse NaN.
 
 use std::borrow::Cow;
 
@@ -50,8 +58,10 @@ impl Value {
         } else if number == f64::NEG_INFINITY {
             marked("-Infinity")
         } else if number.fract() == 0.0 {
+            // `Display` writes all digits of a whole number, without an exponent.
             from_digits(&number.to_string())
         } else {
+            // `Debug` uses an exponent for tiny numbers, as in `2.5e-8`.
             marked(&format!("{number:?}"))
         }
     }
@@ -83,6 +93,7 @@ fn marked(digits: &str) -> Value {
     Value::Text(format!("{MARK}{digits}"))
 }
 
+/// Converts a whole number, which is wide unless it fits an `i64`.
 pub(crate) fn from_digits(digits: &str) -> Value {
     digits.parse().map_or_else(|_| marked(digits), Value::Int)
 }
@@ -93,7 +104,8 @@ pub(crate) fn digits_in(text: &str) -> Option<&str> {
     text.strip_prefix(MARK).filter(|digits| is_number(digits))
 }
 
-/// Returns true if every parser of JSON accepts the number.
+/// Returns true if the number is a finite `f64`, perhaps after rounding. Every JSON parser accepts
+/// such a number.
 pub(crate) fn fits_json(digits: &str) -> bool {
     digits.parse().is_ok_and(f64::is_finite)
 }
@@ -126,6 +138,7 @@ pub fn from_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
 fn quote_wide_numbers(json: &[u8]) -> Cow<'_, [u8]> {
     let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
     let mut quoted = Vec::new();
+    // `json` is copied to `quoted` only when a wide number is found. This is the end of that copy.
     let mut copied = 0;
     let mut at = 0;
     while at < json.len() {
@@ -135,6 +148,7 @@ fn quote_wide_numbers(json: &[u8]) -> Cow<'_, [u8]> {
         }
 
         let end = at + json[at..].iter().take_while(is_in_word).count().max(1);
+        // The parser keeps any `u64` exact, so it needs no quotes, even if it is wide.
         if let Ok(word) = str::from_utf8(&json[at..end])
             && word.parse::<i64>().is_err()
             && word.parse::<u64>().is_err()
@@ -165,8 +179,8 @@ pub fn unquote_wide_numbers(json: String) -> String {
     while let Some(start) = rest.find('"') {
         let end = end_of_string(rest.as_bytes(), start);
         let string = &rest[start..end];
-        let is_name = rest[end..].starts_with(':');
-        let digits = digits_in(string.trim_matches('"')).filter(|_| !is_name);
+        let is_field_name = rest[end..].starts_with(':');
+        let digits = digits_in(string.trim_matches('"')).filter(|_| !is_field_name);
         bare.extend([&rest[..start], digits.unwrap_or(string)]);
         rest = &rest[end..];
     }

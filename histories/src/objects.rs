@@ -1,7 +1,17 @@
 //! The operations of each object: their standard names, common alternatives, and signatures.
 //!
-//! This is the only table of what an operation takes and returns. Readers of files and drivers use it to
-//! decide whether a history has the argument or the response.
+//! Imported logs and users' drivers name and record operations in many ways. This file has the
+//! three tables that bring them into one form:
+//!
+//! 1. The standard names of each object's operations. `canonical_name` finds the one for a synonym:
+//!    `enqueue` for `offer`, in a queue.
+//! 2. The `Signature` of each operation. It says which value a completion gets: a write repeats its
+//!    argument, and a read has its response. No other table says what an operation takes and
+//!    returns.
+//! 3. The operations that are special cases of others. `general_form` turns `withdraw 5` into
+//!    `add -5`.
+//!
+//! As in Jepsen, `f` is the name of an operation. `normalize` removes its case and its separators.
 
 use std::sync::LazyLock;
 
@@ -120,9 +130,11 @@ pub(crate) const ALL: [&[&str]; 18] = [
 /// The object's standard name for an operation that may have another name.
 pub fn canonical_name(object: &[&'static str], f: &str) -> Option<&'static str> {
     let plain = normalize(f);
-    let is_other = |usual: &&&str| synonyms::means("call", usual, &plain);
-    let same = object.iter().find(|usual| self::normalize(usual) == plain);
-    same.or_else(|| object.iter().find(is_other)).copied()
+    let is_synonym = |standard: &&&str| synonyms::means("call", standard, &plain);
+    let same = object
+        .iter()
+        .find(|standard| self::normalize(standard) == plain);
+    same.or_else(|| object.iter().find(is_synonym)).copied()
 }
 
 /// Returns true if `f` is a name or a synonym of some object's operation.
@@ -133,9 +145,9 @@ pub fn is_known(f: &str) -> bool {
 /// Replaces the name of an event's operation by the standard name.
 pub fn canonicalize(event: &mut Event, object: &[&'static str]) {
     if !object.contains(&event.f.as_str())
-        && let Some(usual) = canonical_name(object, &event.f)
+        && let Some(standard) = canonical_name(object, &event.f)
     {
-        event.f = usual.to_owned();
+        event.f = standard.to_owned();
     }
 }
 
@@ -215,7 +227,7 @@ pub fn signature(f: &str) -> Signature {
 
 /// Short for [`Signature::is_query`].
 pub(crate) fn is_query(f: &str) -> bool {
-    // Readers ask several times for each record, and most have one of these names.
+    // A shortcut: an import asks several times for each record, and most have one of these names.
     match f {
         "read" => true,
         "write" | "cas" => false,
@@ -223,7 +235,8 @@ pub(crate) fn is_query(f: &str) -> bool {
     }
 }
 
-/// Translates an operation that is a special case of another one, with the change to its value.
+/// If `f` is a special case of another operation, returns that one, and the change to the argument
+/// that it needs.
 pub(crate) fn general_form(f: &str) -> Option<(&'static str, ArgumentChange)> {
     use ArgumentChange::{IfAbsent, Same, Times};
     Some(match &*normalize(f) {

@@ -3,6 +3,10 @@
 //! A process is a logical client. It has at most one open operation, and does nothing after an
 //! `info`. A history that breaks these rules was recorded wrongly, so a verdict would be
 //! meaningless.
+//!
+//! An event's *position* is its offset in `History::events`. Its *index* is the number that the
+//! event itself carries. Indices rise, but may have gaps. A `Pair` has positions, and an
+//! `Operation` has indices.
 
 use rustc_hash::FxHashMap;
 
@@ -54,7 +58,9 @@ pub struct Pair {
 impl History {
     /// The operation at these positions.
     pub fn operation(&self, pair: Pair) -> Operation {
-        let completion = pair.completed.map(|place| &self.events[place as usize]);
+        let completion = pair
+            .completed
+            .map(|position| &self.events[position as usize]);
         Operation::of(&self.events[pair.invoked as usize], completion)
     }
 
@@ -64,11 +70,11 @@ impl History {
         let mut pairing = Pairing::default();
         pairing.pairs.reserve(events.len() / 2);
 
-        let mut index_last = None;
-        for (place, event) in (0..).zip(events) {
-            let refuse = |expected| Err(self.malformed_at(place as usize, expected));
+        let mut previous_index = None;
+        for (position, event) in (0..).zip(events) {
+            let refuse = |expected| Err(self.malformed_at(position as usize, expected));
             let index = event.index;
-            if let Some(last) = index_last.replace(index).filter(|last| index <= *last) {
+            if let Some(last) = previous_index.replace(index).filter(|last| index <= *last) {
                 return refuse(format!(
                     "an index above {last}, the previous one, found {index}"
                 ));
@@ -77,7 +83,7 @@ impl History {
                 continue;
             };
 
-            let invoked = match pairing.add(place, process, event.kind) {
+            let invoked = match pairing.add(position, process, event.kind) {
                 Ok(invoked) => invoked as usize,
                 Err(state) => return refuse(self.expected_of(process, state, &event.f)),
             };
@@ -91,7 +97,8 @@ impl History {
         Ok(pairing.pairs)
     }
 
-    /// Describes what a process in this state should have done in place of an event of `f`.
+    /// Returns the text after "expected" in the error for an event that this process may not have.
+    /// `f` is the name of that event's operation.
     fn expected_of(&self, process: u64, state: WrongState, f: &str) -> String {
         let name = self.clients.get(&process);
         let process = name.map_or(process.to_string(), |it| in_line(it).to_string());
@@ -146,23 +153,31 @@ pub(crate) struct Pairing {
 
 /// The reason why a process cannot have an event. The numbers are positions of earlier events.
 pub(crate) enum WrongState {
+    /// A new invocation, although this invocation is still open.
     Open(u32),
+    /// A new invocation after this `info`.
     Retired(u32),
+    /// A completion, although no operation is open.
     NotOpen,
 }
 
 impl Pairing {
     /// Adds an event of a client, and returns the position of its operation's invocation.
-    pub(crate) fn add(&mut self, place: u32, process: u64, kind: Kind) -> Result<u32, WrongState> {
+    pub(crate) fn add(
+        &mut self,
+        position: u32,
+        process: u64,
+        kind: Kind,
+    ) -> Result<u32, WrongState> {
         let client = self.clients.entry(process).or_default();
         match (kind, *client) {
             (Kind::Invoke, ProcessState::Idle) => {
                 *client = ProcessState::Open(self.pairs.len() as u32);
                 self.pairs.push(Pair {
-                    invoked: place,
+                    invoked: position,
                     completed: None,
                 });
-                Ok(place)
+                Ok(position)
             }
             (Kind::Invoke, ProcessState::Open(pair)) => {
                 Err(WrongState::Open(self.pairs[pair as usize].invoked))
@@ -170,11 +185,11 @@ impl Pairing {
             (Kind::Invoke, ProcessState::Retired(retired)) => Err(WrongState::Retired(retired)),
             (kind, ProcessState::Open(pair)) => {
                 *client = match kind {
-                    Kind::Info => ProcessState::Retired(place),
+                    Kind::Info => ProcessState::Retired(position),
                     _ => ProcessState::Idle,
                 };
                 let pair = &mut self.pairs[pair as usize];
-                pair.completed = Some(place);
+                pair.completed = Some(position);
                 Ok(pair.invoked)
             }
             (_, ProcessState::Idle | ProcessState::Retired(_)) => Err(WrongState::NotOpen),
@@ -196,7 +211,7 @@ fn find_mismatch(invocation: &Event, completion: &Event) -> Option<(String, Stri
 pub(crate) enum ProcessState {
     #[default]
     Idle,
-    /// An operation is open. Holds its number.
+    /// An operation is open. Holds the number of its entry in `Pairing::pairs`.
     Open(u32),
     /// The process ended with `info`. Holds the position of that event.
     Retired(u32),

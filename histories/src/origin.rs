@@ -1,7 +1,17 @@
 //! Remembers where each operation is in its file, and how the file spells its indices and times.
 //!
-//! Events are sorted and renumbered, and their times get one unit. A counterexample is read next to the
-//! file, so every event keeps its origin, and a report shows the file's own lines, clients and times.
+//! An import sorts and renumbers the events, and gives their times one unit. But the user reads a
+//! counterexample next to the file. So a report shows the file's own lines, clients and times, as
+//! in `line 5–8` and `104, took 2`.
+//!
+//! A *record* is one entry of the file, with either one event or a whole operation. A history keeps
+//! the first two of these types, and `History::origin` combines them into the third:
+//!
+//! | type | one for each | holds |
+//! |---|---|---|
+//! | `Source` | event | its line, and the number of its record |
+//! | `Spellings` | history from another tool | the index and the times of each record, as written |
+//! | `Origin` | operation in a report | the lines, indices and times of both its events |
 
 mod columns;
 mod files;
@@ -113,8 +123,13 @@ impl SourceList {
         self.records.push(source.record.into());
     }
 
-    pub(crate) fn of_event(&self, place: u32) -> Source {
-        let row = self.order.get(place as usize).copied().unwrap_or(place);
+    /// Returns the source of the event at this position in the history.
+    pub(crate) fn of_event(&self, position: u32) -> Source {
+        let row = self
+            .order
+            .get(position as usize)
+            .copied()
+            .unwrap_or(position);
         Source {
             line: self.lines.get(row) as u32,
             record: self.records.get(row) as u32,
@@ -153,6 +168,7 @@ impl Spellings {
         } else {
             &mut self.starts
         };
+        // MongoDB's JSON wraps a time as `{"$date": …}`.
         column.set(record, time.field("$date").unwrap_or(time));
     }
 
@@ -162,7 +178,7 @@ impl Spellings {
 
     /// Recovers the number that the file wrote for an event's time. Returns `None` for 0, which is
     /// also the time of an event that has none in the file.
-    fn number_of(&self, time: u64) -> Option<String> {
+    fn written_time(&self, time: u64) -> Option<String> {
         let (offset, factor) = self.scale_of_events?;
         let number = time.checked_sub(offset)? / factor;
         (number > 0).then(|| number.to_string())
@@ -172,39 +188,44 @@ impl Spellings {
 impl History {
     /// The origin of the operation whose events have these indices. `None` if no line of a file has it.
     pub fn origin(&self, invoked: u64, completed: Option<u64>) -> Option<Origin> {
-        let (first, began) = self.source_of(invoked)?;
-        let last = completed.and_then(|index| self.source_of(index));
-        let other = last.map(|(source, _)| source).filter(|it| *it != first);
+        let (invocation, began) = self.source_of(invoked)?;
+        let completion = completed.and_then(|index| self.source_of(index));
+        // The completion's source, unless one record has both events.
+        let separate_completion = completion
+            .map(|(source, _)| source)
+            .filter(|it| *it != invocation);
 
         let mut origin = Origin {
-            end_line: other
-                .filter(|it| it.line != first.line)
+            end_line: separate_completion
+                .filter(|it| it.line != invocation.line)
                 .map(|it| self.files.locate(it.line as usize).1),
-            ..self.origin_of_line(first.line as usize)
+            ..self.origin_of_line(invocation.line as usize)
         };
         let Some(spellings) = &self.spellings else {
             return Some(origin);
         };
 
-        origin.index = spellings.index_of(first);
-        origin.end_index = other.and_then(|it| spellings.index_of(it));
-        origin.start = spellings.starts.get(first.record);
-        if let Some((last, ended)) = last {
+        origin.index = spellings.index_of(invocation);
+        origin.end_index = separate_completion.and_then(|it| spellings.index_of(it));
+        origin.start = spellings.starts.get(invocation.record);
+        if let Some((source, ended)) = completion {
             origin.end = spellings
                 .ends
-                .get(last.record)
-                .or_else(|| spellings.number_of(ended));
+                .get(source.record)
+                .or_else(|| spellings.written_time(ended));
         }
         // A single record for both events may have a duration, and may have no start. An invocation
         // with its own record has its start in the event's time.
-        if last.is_some() && other.is_none() {
-            origin.duration = spellings.durations.get(first.record);
+        let has_single_record = completion.is_some() && separate_completion.is_none();
+        if has_single_record {
+            origin.duration = spellings.durations.get(invocation.record);
         } else if origin.start.is_none() {
-            origin.start = spellings.number_of(began);
+            origin.start = spellings.written_time(began);
         }
         Some(origin)
     }
 
+    /// The origin of a line. A history of several files numbers their lines consecutively.
     pub(crate) fn origin_of_line(&self, line: usize) -> Origin {
         let (file, line) = self.files.locate(line);
         Origin {
@@ -247,11 +268,11 @@ impl History {
 
     /// The source and the time of an event.
     fn source_of(&self, index: u64) -> Option<(Source, u64)> {
-        let place = self
+        let position = self
             .events
             .binary_search_by_key(&index, |it| it.index)
             .ok()?;
-        let source = self.sources.get(place).filter(|it| it.line > 0)?;
-        Some((*source, self.events[place].time))
+        let source = self.sources.get(position).filter(|it| it.line > 0)?;
+        Some((*source, self.events[position].time))
     }
 }

@@ -1,6 +1,15 @@
-//! A history in 32 bytes for each event, where a [`History`] takes more than 200.
+//! A compact form of a history, so that `tribunal verify` can check millions of operations. An
+//! event takes 32 bytes, where a [`History`] takes more than 200.
 //!
-//! Histories that are unusual in some way cannot be packed, and are read whole instead.
+//! Keys, errors, large values and the names of operations and nodes are stored in lists, and an
+//! event refers to their entries. The name of an operation, Jepsen's `:f`, is called its
+//! *function*.
+//!
+//! Two numbers identify an event. Its *position* counts all events from 0, including those of the
+//! nemesis. Its *index* is the number that it has in its file, which need not begin at 0.
+//!
+//! An unusual history cannot be packed, as when its events do not pair up. The caller then reads it
+//! as a `History`.
 
 mod packer;
 
@@ -11,21 +20,24 @@ pub(crate) use self::packer::{EventParts, Packer};
 use crate::origin::SourceList;
 use crate::{Event, History, Kind, Operation, Origin, Pair, Process, Value};
 
-/// The events of a history, packed. Positions count the events of the nemesis too. A clone has its own
-/// outline, and shares the rest.
+/// The events of a history, packed. A clone copies only `outline`, and shares the clients' events.
 #[derive(Clone, Debug)]
 pub struct PackedHistory {
-    /// The header and the events of the nemesis.
+    /// The history without the clients' events: the header and the events of the nemesis.
     pub outline: History,
     lists: Arc<PackedLists>,
+    /// The size of the text from which the history was read, if known.
     pub(crate) text_bytes: usize,
 }
 
 #[derive(Debug, Default)]
 struct PackedLists {
+    /// The index of the event at position 0.
     first_index: u64,
+    /// The events, by position.
     events: Vec<PackedEvent>,
     pairs: Vec<Pair>,
+    /// The line from which each event was read.
     sources: SourceList,
     /// The distinct keys. Entry 0 is for events without a key, and likewise in `errors`.
     keys: Vec<Option<Value>>,
@@ -36,7 +48,7 @@ struct PackedLists {
     values: Vec<Value>,
 }
 
-/// An event in 32 bytes. Its numbers are positions in the lists of the history.
+/// An event in 32 bytes. `key`, `error`, `function` and `node` refer to entries of `PackedLists`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PackedEvent {
     pub(crate) time: u64,
@@ -54,9 +66,11 @@ pub(crate) struct PackedEvent {
 #[derive(Clone, Copy, Debug)]
 enum ValueForm {
     Null,
+    /// An `i64`, with its low half in the first word.
     Int,
-    /// A list of two small numbers, as a cas has.
+    /// A list of two numbers that each fit into an `i32`, as a cas has.
     TwoInts,
+    /// Any other value. The first word refers to an entry of `PackedLists::values`.
     Listed,
 }
 
@@ -86,23 +100,23 @@ impl PackedHistory {
     }
 
     /// The index that the event at this position has in its file.
-    pub fn index(&self, place: u32) -> u64 {
-        self.lists.first_index + u64::from(place)
+    pub fn index(&self, position: u32) -> u64 {
+        self.lists.first_index + u64::from(position)
     }
 
-    /// The kind of the event that [`PackedHistory::view`] returns.
-    pub fn kind(&self, place: u32) -> Kind {
-        self.lists.events[place as usize].kind
+    /// The kind of the client's event at this position.
+    pub fn kind(&self, position: u32) -> Kind {
+        self.lists.events[position as usize].kind
     }
 
     /// The time of the event at this position.
-    pub fn time(&self, place: u32) -> u64 {
-        self.lists.events[place as usize].time
+    pub fn time(&self, position: u32) -> u64 {
+        self.lists.events[position as usize].time
     }
 
-    /// The event at a position that one of [`PackedHistory::pairs`] has.
-    pub fn view(&self, place: u32) -> EventView<'_> {
-        let event = self.lists.events[place as usize];
+    /// The client's event at this position, which must come from [`PackedHistory::pairs`].
+    pub fn view(&self, position: u32) -> EventView<'_> {
+        let event = self.lists.events[position as usize];
         let [low, high] = event.value;
         let small = |half: u32| Value::Int((half as i32).into());
         EventView {
@@ -123,13 +137,13 @@ impl PackedHistory {
 
     /// The operation at these positions.
     pub fn operation(&self, pair: Pair) -> Operation {
-        let completion = pair.completed.map(|place| self.unpack(place));
+        let completion = pair.completed.map(|position| self.unpack(position));
         Operation::of(&self.unpack(pair.invoked), completion.as_ref())
     }
 
     /// A number for the key of the event at this position. Keys are numbered without gaps.
-    pub fn key_number(&self, place: u32) -> usize {
-        self.lists.events[place as usize].key as usize
+    pub fn key_number(&self, position: u32) -> usize {
+        self.lists.events[position as usize].key as usize
     }
 
     /// The keys by their numbers.
@@ -137,26 +151,26 @@ impl PackedHistory {
         &self.lists.keys
     }
 
-    /// Returns the position in [`PackedHistory::functions`] of the operation at `place`.
-    pub fn function_number(&self, place: u32) -> usize {
-        self.lists.events[place as usize].function.into()
+    /// Returns the entry of [`PackedHistory::functions`] that names the operation at `position`.
+    pub fn function_number(&self, position: u32) -> usize {
+        self.lists.events[position as usize].function.into()
     }
 
-    /// Returns a number for the node of the event at `place`.
-    pub fn node_number(&self, place: u32) -> usize {
-        self.lists.events[place as usize].node.into()
+    /// Returns a number for the node of the event at `position`.
+    pub fn node_number(&self, position: u32) -> usize {
+        self.lists.events[position as usize].node.into()
     }
 
     /// The events of some operations, in their order.
     pub fn events_of(&self, pairs: impl IntoIterator<Item = Pair>) -> impl Iterator<Item = Event> {
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for pair in pairs {
-            places.push(pair.invoked);
-            places.extend(pair.completed);
+            positions.push(pair.invoked);
+            positions.extend(pair.completed);
         }
-        places.sort_unstable();
-        places.dedup();
-        places.into_iter().map(|place| self.unpack(place))
+        positions.sort_unstable();
+        positions.dedup();
+        positions.into_iter().map(|position| self.unpack(position))
     }
 
     /// A history of some operations and all faults. Events keep their indices and origins.
@@ -165,11 +179,13 @@ impl PackedHistory {
         history.events.extend(self.events_of(pairs));
         history.events.sort_by_key(|event| event.index);
 
-        let places = history
+        let positions = history
             .events
             .iter()
             .map(|it| (it.index - self.lists.first_index) as u32);
-        history.sources = places.map(|it| self.lists.sources.of_event(it)).collect();
+        history.sources = positions
+            .map(|it| self.lists.sources.of_event(it))
+            .collect();
         history
     }
 
@@ -180,17 +196,17 @@ impl PackedHistory {
 
     /// Returns the line and the file of the event with this index.
     pub fn origin(&self, index: u64) -> Option<Origin> {
-        let place = index.checked_sub(self.lists.first_index)?.try_into().ok()?;
-        let line = self.lists.sources.of_event(place).line as usize;
+        let position = index.checked_sub(self.lists.first_index)?.try_into().ok()?;
+        let line = self.lists.sources.of_event(position).line as usize;
         (line > 0).then(|| self.outline.origin_of_line(line))
     }
 
-    fn unpack(&self, place: u32) -> Event {
-        let event = self.lists.events[place as usize];
-        let view = self.view(place);
+    fn unpack(&self, position: u32) -> Event {
+        let event = self.lists.events[position as usize];
+        let view = self.view(position);
         let process = Process::Client(view.process);
         Event {
-            index: self.index(place),
+            index: self.index(position),
             time: event.time,
             key: view.key.cloned(),
             node: self.lists.nodes[usize::from(event.node)].clone(),
@@ -199,7 +215,7 @@ impl PackedHistory {
         }
     }
 
-    /// Returns true if the whole history could be read within a limit on memory.
+    /// Returns true if this history would fit into `memory` bytes as an unpacked `History`.
     #[doc(hidden)] // only for programs of earlier releases
     pub fn fits_whole_into(&self, memory: usize) -> bool {
         self.text_bytes

@@ -1,10 +1,13 @@
 //! Records a history while it happens.
 //!
-//! The verdict depends on the order of the lines. So [`Recorder::invoke`] passes the line to the
-//! kernel before it returns, and the client sends its request only after that. The client calls
-//! [`Recorder::complete`] when it has the whole reply, and the completion gets its index then. One
-//! lock covers the index, the clock and the write, so lines, indices and times have the same order.
-//! Otherwise an error of the recorder could look like an error of the system.
+//! The verdict depends on the order of the lines. If an operation were recorded as shorter than it
+//! was, a correct system could seem to violate linearizability. So:
+//!
+//! - [`Recorder::invoke`] passes the line to the kernel before it returns, and the client sends its
+//!   request only after that.
+//! - The client calls [`Recorder::complete`] only when it has the whole reply.
+//! - One lock covers the index, the clock and the write, so lines, indices and times have the same
+//!   order.
 //!
 //! Each line is written at once. If the harness is killed, no recorded line is lost; a power loss
 //! can lose some, but it ends the run anyway. Buffering is not needed, because the kernel
@@ -38,7 +41,9 @@ pub struct Invocation(Event);
 #[derive(Debug)]
 struct HistoryWriter {
     file: File,
+    /// The index of the next event.
     index: u64,
+    /// The buffer in which a line is built, so that it can be written in one piece.
     line: Vec<u8>,
     /// Receives every recorded event.
     watcher: Option<Sender<Event>>,
@@ -94,7 +99,8 @@ impl Recorder {
         self.record_invocation(event, |writer, event| writer.write(event))
     }
 
-    /// Like [`Recorder::invoke`], and marks the operation as a final read.
+    /// Like [`Recorder::invoke`], and marks the operation as a *final read*: one that comes after
+    /// the system has had all its time to catch up.
     pub fn invoke_final(
         &self,
         process: u64,
@@ -109,10 +115,10 @@ impl Recorder {
 
     fn record_invocation(&self, event: Event, write: WriteEvent) -> io::Result<Invocation> {
         // Keep the fields that the completion will repeat.
-        let mut shared = Event::new(event.process, event.kind, &event.f, Value::Null);
-        shared.key.clone_from(&event.key);
+        let mut for_completion = Event::new(event.process, event.kind, &event.f, Value::Null);
+        for_completion.key.clone_from(&event.key);
         self.record_with(event, write)?;
-        Ok(Invocation(shared))
+        Ok(Invocation(for_completion))
     }
 
     /// Records the outcome of an operation. Call this only after the whole reply has arrived. After
@@ -172,7 +178,8 @@ impl Recorder {
     }
 }
 
-/// Writes the line of an event.
+/// Writes the line of an event. The line of a final read has an additional mark, which is not a
+/// field of `Event`.
 type WriteEvent = fn(&mut HistoryWriter, &Event) -> io::Result<()>;
 
 fn invocation(

@@ -1,8 +1,17 @@
 //! Splits operations on several elements or keys into concurrent operations on one, because the
 //! specifications only have those. A history from another tool is split before it is checked.
 //!
-//! The parts may take effect at different moments, whereas the whole operation had to take effect
-//! at one. The check is therefore weaker, and causes no false alarm.
+//! | operation | parts |
+//! |---|---|
+//! | `dequeue` → `[1, 2]` | `dequeue` → 1, and `dequeue` → 2 |
+//! | `get_all` → `{x: 1}`, with the keys x and y | `get x` → 1, and `get y` → nil |
+//! | `clear`, with the keys x and y | `delete x`, and `delete y` |
+//!
+//! Each part has the times and the outcome of the whole operation. The parts may take effect at
+//! different moments, whereas the whole had to take effect at one. The check is therefore weaker:
+//! this freedom causes no false alarm, but may hide a violation, and a warning says so. The only
+//! parts that keep their order are those of a batch that is already known to be wrong
+//! (`Timing::InOrder`).
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -26,11 +35,11 @@ enum Timing {
     InOrder,
 }
 
-/// Replaces each operation by the parts that `parts` returns for its invocation and its completion,
-/// if any.
-fn replace(
+/// Replaces operations by their parts. `split` gets each operation's invocation, and its completion
+/// if it has one. It returns the parts, or `None` to leave the operation as it is.
+fn replace_with_parts(
     history: &mut History,
-    parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, Timing)>,
+    split: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, Timing)>,
 ) -> Result<(), HistoryError> {
     let first_new_process = match history.client_events().map(|it| it.process).max() {
         Some(Process::Client(number)) => number.saturating_add(1),
@@ -40,15 +49,26 @@ fn replace(
     // For the position of each replaced event, the events that take its place.
     let mut replaced: HashMap<usize, Vec<Event>> = HashMap::new();
     for Pair { invoked, completed } in history.pairs()? {
-        let (begun, ended) = (invoked as usize, completed.map(|at| at as usize));
-        let (begin, end) = (&history.events[begun], ended.map(|at| &history.events[at]));
-        let Some((parts, timing)) = parts(begin, end) else {
+        let (begin_at, end_at) = (invoked as usize, completed.map(|at| at as usize));
+        let (begin, end) = (
+            &history.events[begin_at],
+            end_at.map(|at| &history.events[at]),
+        );
+        let Some((parts, timing)) = split(begin, end) else {
             continue;
         };
-        replaced.extend([begun].into_iter().chain(ended).map(|at| (at, Vec::new())));
+        // Remove the operation's own events, and then add an invocation and a completion for each
+        // part.
+        replaced.extend(
+            [begin_at]
+                .into_iter()
+                .chain(end_at)
+                .map(|at| (at, Vec::new())),
+        );
         for (number, (f, key, value)) in parts.into_iter().enumerate() {
             let mut process = begin.process;
-            // Each further part needs a process of its own, which keeps the client's name.
+            // A process has only one open call at a time. So each part after the first gets a new
+            // process, which keeps the client's name.
             if let (1.., Process::Client(client)) = (number, process) {
                 let name = history.clients.get(&client).cloned();
                 let name = name.unwrap_or(client.to_string());
@@ -56,28 +76,30 @@ fn replace(
                 process = Process::Client(next_process);
                 next_process += 1;
             }
-            let part = |of: &Event, kind, value| Event {
+            let event_of_part = |original: &Event, kind, value| Event {
                 process,
                 kind,
                 f: f.to_owned(),
                 key: key.clone(),
                 value,
-                ..of.clone()
+                ..original.clone()
             };
             let begins_at_end = timing == Timing::InOrder && number > 0;
-            let at = ended.filter(|_| begins_at_end).unwrap_or(begun);
-            let invocation = part(&history.events[at], Kind::Invoke, Value::Null);
+            let at = end_at.filter(|_| begins_at_end).unwrap_or(begin_at);
+            let invocation = event_of_part(&history.events[at], Kind::Invoke, Value::Null);
             replaced.entry(at).or_default().push(invocation);
-            if let Some((at, end)) = ended.zip(end) {
-                let completion = part(end, end.kind, value);
+            if let Some((at, end)) = end_at.zip(end) {
+                let completion = event_of_part(end, end.kind, value);
                 replaced.entry(at).or_default().push(completion);
             }
         }
         if next_process - first_new_process > PARTS_MAX as u64 {
             let expected = format!("at most {PARTS_MAX} elements or keys in operations on several");
-            return Err(history.malformed_at(begun, expected));
+            return Err(history.malformed_at(begin_at, expected));
         }
     }
+
+    // Rebuild the history, and number its events again. A source is an event's place in the file.
     let (events, sources) = history.take_events();
     for (at, (event, source)) in events.into_iter().zip(sources).enumerate() {
         for event in replaced.remove(&at).unwrap_or_else(|| vec![event]) {
@@ -101,24 +123,30 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
     };
     let operations = history.operations()?;
     let enqueues = operations.iter().filter(|it| it.f == "enqueue");
-    let enqueued: HashMap<_, _> = enqueues.clone().map(|it| (&it.argument, it)).collect();
-    let are_unique = enqueued.len() == enqueues.count();
-    replace(history, |begin, end| {
+    let enqueue_of: HashMap<_, _> = enqueues.clone().map(|it| (&it.argument, it)).collect();
+    let are_unique = enqueue_of.len() == enqueues.count();
+
+    replace_with_parts(history, |begin, end| {
         let elements = match end.filter(|it| it.kind != Kind::Info) {
             _ if begin.f != "dequeue" => return None,
+            // An empty batch becomes one dequeue that finds the queue empty.
             Some(end) if end.value.as_list()?.is_empty() => vec![Value::Null],
             Some(end) => end.value.as_list()?.to_vec(),
-            // A dequeue of unknown outcome may have taken a whole batch.
+            // A dequeue of unknown outcome may have taken a whole batch. Assume that this was no
+            // longer than the longest batch in the history.
             None => vec![Value::Null; longest.max(1)],
         };
+
         // Suppose that the enqueue of 1 completed before that of 2 began, and a dequeue returns
         // `[2, 1]`. This batch is *reversed*, which is a violation. Concurrent parts would hide it,
-        // so such a batch gets ordered parts. The enqueue of an element is certain only if no value
-        // was enqueued twice.
-        let mut latest = 0;
-        let is_reversed = elements.iter().filter_map(|it| enqueued.get(it)).any(|it| {
-            latest = latest.max(it.invoked);
-            it.outcome != crate::Outcome::Info && it.completed < Some(latest)
+        // so such a batch gets ordered parts. That requires unique values: if 1 was enqueued twice,
+        // the batch may have the later 1.
+        let mut latest_invocation = 0;
+        let mut batch_enqueues = elements.iter().filter_map(|it| enqueue_of.get(it));
+        let is_reversed = batch_enqueues.any(|enqueue| {
+            // Look for an enqueue that completed before that of an earlier element began.
+            latest_invocation = latest_invocation.max(enqueue.invoked);
+            enqueue.outcome != crate::Outcome::Info && enqueue.completed < Some(latest_invocation)
         });
         let part = |element| ("dequeue", begin.key.clone(), element);
         let parts = elements.into_iter().map(part).collect();
@@ -137,33 +165,35 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
 pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryError> {
     // The length test is a cheap way to skip short names, such as `get` and `put`, before
     // `normalize`.
-    let is_whole = |it: &Event| {
+    let is_on_all_keys = |it: &Event| {
         it.key.is_none() && it.f.len() > 4 && matches!(&*normalize(&it.f), "getall" | "clear")
     };
-    if !history.events.iter().any(is_whole) {
+    if !history.events.iter().any(is_on_all_keys) {
         return Ok(());
     }
     let keys = history.events.iter().filter_map(|it| it.key.clone());
     let keys: BTreeSet<Value> = keys.collect();
-    let names: BTreeSet<String> = keys.iter().map(Value::to_text).collect();
-    replace(history, |begin, end| {
+    let key_texts: BTreeSet<String> = keys.iter().map(Value::to_text).collect();
+    replace_with_parts(history, |begin, end| {
+        // `found` is the map that a successful `get_all` returned.
         let (f, found) = match end.filter(|it| it.kind == Kind::Ok) {
-            _ if !is_whole(begin) || keys.is_empty() => return None,
+            _ if !is_on_all_keys(begin) || keys.is_empty() => return None,
             _ if normalize(&begin.f) == "clear" => ("delete", None),
             Some(end) => ("get", Some(end.value.as_map()?)),
             None => ("get", None),
         };
         // A `get_all` may also return keys that no other operation has.
         let listed = found.into_iter().flat_map(|it| it.keys());
-        let others = listed.filter(|it| !names.contains(*it)).cloned();
+        let others = listed.filter(|it| !key_texts.contains(*it)).cloned();
         let all = keys.iter().cloned().chain(others.map(Value::Text));
         let value = |key: &Value| found?.get(&key.to_text()).cloned();
         let part = |key: Value| (f, Some(key.clone()), value(&key).unwrap_or_default());
         Some((all.map(part).collect(), Timing::Concurrent))
     })?;
-    // A key that `get_all` does not list has become a read of nil. This flag records that the file
-    // can say "nothing was found", so that the user is not asked whether nil means an unknown
-    // result instead.
+
+    // In some files, a read of nil stands for an unknown result, so `verify` usually asks the user
+    // about it. Here, nil comes from a key that `get_all` did not list, and surely means "not
+    // found". `says_nothing` records that the file can say so, and prevents the question.
     history.says_nothing = true;
     let warning = "operations on all keys were checked key by key, not as one step";
     history.warnings.push(warning.to_owned());

@@ -13,7 +13,16 @@
 //! In a completion, each read has the value that it returned.
 //!
 //! Most reads of a list return a prefix of what later reads return. So a key stores the longest
-//! list that was read, and a read only stores the length of its prefix.
+//! list that was read, and a read only stores the length of its prefix. For example, one
+//! transaction appends 7 to x and reads `[5, 7]`, and another reads `[5]`:
+//!
+//! ```text
+//! txns     {first: 0}                     {first: 2}
+//! micros   x writes 7,  x saw 2 elements, x saw 1 element
+//! keys     x: longest [5, 7]
+//! ```
+//!
+//! A `place` is a position in `micros`. An `Atom` is a value as a number.
 
 pub mod atoms;
 mod builder;
@@ -43,8 +52,9 @@ pub struct TransactionFile {
     pub transactions: Transactions,
 }
 
-/// The factor by which more text fits into the memory limit here than as a [`History`]. A byte of
-/// text takes less than one byte here, and several there.
+/// The factor by which `read` raises the memory limit that it passes to `Input`. That limit assumes
+/// that the text becomes a [`History`], where a byte of text takes several bytes. Here it takes
+/// less than one.
 const MEMORY_FACTOR: usize = 5;
 
 /// Reads a file that contains only transactions, with one event per line. For any other file it
@@ -54,9 +64,9 @@ pub fn read(
     format: Option<Format>,
     reading: &ReadOptions,
 ) -> Result<Option<TransactionFile>, HistoryError> {
-    let mut more = reading.clone();
-    more.memory = more.memory.map(|it| it.saturating_mul(MEMORY_FACTOR));
-    // Errors name the limit that the caller gave.
+    let mut raised = reading.clone();
+    raised.memory = raised.memory.map(|it| it.saturating_mul(MEMORY_FACTOR));
+    // An error must name the limit that the caller gave, and not the raised one.
     let restore_limit = |mut error| {
         if let HistoryError::Ended { ended, .. } = &mut error
             && let (LimitReached::Memory(limit), Some(given)) = (ended, reading.memory)
@@ -65,7 +75,7 @@ pub fn read(
         }
         error
     };
-    let input = Input::open_within(path, more).map_err(restore_limit)?;
+    let input = Input::open_within(path, raised).map_err(restore_limit)?;
     let format = format.unwrap_or_else(|| input.guess());
     let source = BufReader::with_capacity(1 << 18, input.into_reader());
     let read = fast_reader::read(source, format);
@@ -88,7 +98,7 @@ pub struct Transactions {
     pub keys: Vec<Key>,
     /// The initial value of every register.
     pub initial: Atom,
-    /// The meaning of a read that returned nil.
+    /// The meaning of a read that returned nil: the initial value, or an unknown one.
     pub nil: Nil,
     /// The numbers of the clients in the history.
     pub clients: Vec<u64>,
@@ -114,15 +124,17 @@ pub struct Txn {
     first: u32,
     /// The outcome.
     pub fate: TxnOutcome,
-    /// The index of the invocation.
+    /// The index of the invocation among the events of the history.
     pub invoked: u64,
+    /// The index of the completion, or `NEVER`.
     completed: u64,
 }
 
 impl Txn {
     const NEVER: u64 = u64::MAX;
 
-    /// Returns the index of the completion, if that proves which transactions came later.
+    /// Returns the index of the completion. `None` if there is no completion, or if the file's
+    /// order says nothing about real time, as when it only orders each client's session.
     pub fn completed(&self) -> Option<u64> {
         Some(self.completed).filter(|&at| at != Txn::NEVER)
     }
@@ -171,10 +183,13 @@ pub struct Micro {
 /// Says what a micro-operation does, and how to interpret its `value`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MicroTag {
+    /// A write or an append of `value`.
     Writes,
     /// A read with an unknown result.
     Reads,
+    /// A read of nil.
     SawNothing,
+    /// A read of `value` from a register.
     SawValue,
     /// A read of a prefix of the key's longest list. `value` is its length.
     SawBeginning,

@@ -11,8 +11,10 @@
 //!            --field paid_in=none
 //! ```
 //!
-//! Each question is returned as the error `Ambiguous`, with its answers. A function that finds
-//! nothing to ask returns `Ok`. A `Column` holds the values of one ignored field in all records.
+//! Each question is returned as the error `Ambiguous`, with its answers. An answer is a list of
+//! flags, and `--field NAME=none` confirms that a field means nothing. A function that returns
+//! `ParseResult<T>` always asks. One that returns `ParseResult<()>` gives `Ok` if it finds no field
+//! to offer. A `Column` holds the values of one ignored field in all records.
 
 use super::fields::{IgnoredFields, OpRecord};
 use super::ignored::{Column, columns};
@@ -23,6 +25,9 @@ use crate::{Answer, Choice, Kind, Value, objects, synonyms};
 
 /// The maximum number of characters of a word that a question quotes.
 const WORD_MAX: usize = 60;
+
+/// The maximum number of fields, or pairs of fields, that a question offers.
+const OFFERED_MAX: usize = 4;
 
 /// Cuts a text to `WORD_MAX` characters.
 pub(super) fn truncate(text: &str) -> &str {
@@ -48,10 +53,11 @@ pub(super) fn ask_outcome<T>(place: Position, lead_in: &str, word: &str) -> Pars
     Err(Ambiguous(place, question, answers.into()))
 }
 
-/// Asks what the operations do whose names are numbers, or true and false.
+/// Asks what operations do, if the file names them by numbers or booleans, as in `"op": 0`. `names`
+/// has up to four such names.
 pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResult<T> {
-    // Each list is one answer, with a meaning for each name.
-    let all: &[&[&str]] = match names.len() {
+    // Each guess becomes one answer, which pairs the names with these operations in order.
+    let guesses: &[&[&str]] = match names.len() {
         1 => &[&["read"], &["write"], &["cas"], &["append"]],
         2 => &[&["read", "write"], &["write", "read"]],
         _ => &[
@@ -59,15 +65,19 @@ pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResul
             &["read", "write", "cas", "append"],
         ],
     };
-    let answer = |known: &&[&str]| {
-        let both = names.iter().zip(*known);
-        Answer::from_iter(both.map(|(name, known)| Choice::operation(name, known)))
+    let answer = |guess: &&[&str]| {
+        let pairs = names.iter().zip(*guess);
+        Answer::from_iter(pairs.map(|(name, operation)| Choice::operation(name, operation)))
     };
     let question = format!(
         "operations are called {}; what do they do? You can also give other names, such as enqueue",
         names.join(" and ")
     );
-    Err(Ambiguous(place, question, all.iter().map(answer).collect()))
+    Err(Ambiguous(
+        place,
+        question,
+        guesses.iter().map(answer).collect(),
+    ))
 }
 
 pub(super) fn field_answer(name: &str, meaning: &str) -> Answer {
@@ -79,21 +89,30 @@ pub(super) fn fields_answer<'a>(meanings: impl IntoIterator<Item = (&'a str, &'a
     meanings.map(|(name, it)| Choice::field(name, it)).collect()
 }
 
-/// Asks which of the meanings in `all` the field `name` has.
-pub(super) fn ask_meaning<T>(at: Position, text: &str, name: &str, all: &[&str]) -> ParseResult<T> {
-    let answers = all.iter().map(|meaning| field_answer(name, meaning));
+/// Asks which of the `meanings` the field `name` has.
+pub(super) fn ask_meaning<T>(
+    at: Position,
+    text: &str,
+    name: &str,
+    meanings: &[&str],
+) -> ParseResult<T> {
+    let answers = meanings.iter().map(|meaning| field_answer(name, meaning));
     Err(Ambiguous(at, text.to_owned(), answers.collect()))
 }
 
-/// Asks which of the fields `names` has a meaning, unless there are none.
+/// Asks which of the fields `names` has this `meaning`, such as `end`. Asks nothing without fields.
 fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> ParseResult<()> {
     if names.is_empty() {
         return Ok(());
     }
-    // An operation needs a name, and overlapping ones need clients. The rest may be missing.
+    // Also offer "none of them", unless the import cannot go on without the field. It needs the
+    // name of each operation, and the clients if operations overlap.
     let may_be_none = !matches!(meaning, "op" | "client");
     let none = may_be_none.then(|| fields_answer(names.iter().map(|name| (*name, "none"))));
-    let answers = names.iter().take(4).map(|name| field_answer(name, meaning));
+    let answers = names
+        .iter()
+        .take(OFFERED_MAX)
+        .map(|name| field_answer(name, meaning));
     let answers = answers.chain(none).collect();
     Err(Ambiguous(place, question.to_owned(), answers))
 }
@@ -101,26 +120,33 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
 /// Asks which field holds the value or the response, when no operation named `f` has one.
 pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> ParseResult<()> {
     let mut fields = columns(records);
-    let is_of_f = |(at, _): &(usize, &Value)| records[*at].f == f;
+    // A cell of a column is a value, with the index of its record.
+    let is_of_f = |(record, _): &(usize, &Value)| records[*record].f == f;
     // The import itself adds a pseudo-field such as `delete.answer`, for responses that it does not
     // check. That is not a field of the file, so do not offer it.
     let may_hold = |it: &Column| it.cells.iter().any(is_of_f) && !it.name.ends_with(".answer");
+    // For an operation that no built-in object knows, no field remains, so nothing is asked.
     fields.retain(|it| objects::is_known(f) && may_hold(it));
-    // A field that other operations lack is more likely.
+    // A field that every record has is less likely to belong to `f`, so it comes last.
     fields.sort_by_key(|it| it.cells.len() == records.len());
     // The missing thing in words, and as `--field` calls it.
     let (what, meaning) = match objects::is_query(f) {
         true => ("a response", "result"),
         false => ("a value", "value"),
     };
-    let shown: Vec<String> = fields.iter().take(4).map(Column::describe).collect();
+    let shown: Vec<String> = fields
+        .iter()
+        .take(OFFERED_MAX)
+        .map(Column::describe)
+        .collect();
     let shown = shown.join(", ");
     let question = format!("no {f} has {what}; is it in one of these fields: {shown}?");
     let names: Vec<&str> = fields.iter().map(|it| it.name).collect();
     ask_which(place, &question, &names, meaning)
 }
 
-/// Returns the names of the fields that fit; only the likely ones, if there are any.
+/// Returns the names of the fields whose value `fits`. If some of them are also likely, returns
+/// only those.
 fn candidates(
     fields: &IgnoredFields,
     fits: fn(&Value) -> bool,
@@ -135,7 +161,8 @@ fn candidates(
 /// Asks which of a record's fields are its times.
 pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseResult<()> {
     let is_time = |value: &Value| times::parse_time(value).is_some();
-    // Dates, fractions and large numbers are more likely than small numbers.
+    // A whole number below 100 million is too small for a Unix time, and may be an id or a value.
+    // So it is likely only if the field's name suggests a time.
     let is_likely = |name: &str, value: &Value| {
         !matches!(value, Value::Int(..100_000_000)) || times::is_time_field(name)
     };
@@ -148,7 +175,7 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
     }
     let answer = |start, end| fields_answer([(start, "start"), (end, "end")]);
     // Offer neighbouring fields as start and end, in both orders.
-    let neighbours = names.windows(2).take(4);
+    let neighbours = names.windows(2).take(OFFERED_MAX);
     let answers = neighbours.flat_map(|it| [answer(it[0], it[1]), answer(it[1], it[0])]);
     let question = format!(
         "operations have no start time; which of the fields `{}` is the start, and which the end?",
@@ -162,7 +189,7 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
 
 /// Asks which field holds the end times of operations, if there is a candidate.
 pub(super) fn ask_for_ends(records: &[OpRecord], place: Position) -> ParseResult<()> {
-    // A candidate holds times. A field whose values recur is not offered.
+    // End times seldom recur, so a field that has any value twice is not offered.
     let is_time =
         |it: &&Column| !it.repeats() && it.cells.iter().any(|it| times::parse_time(it.1).is_some());
     let fields = columns(records);

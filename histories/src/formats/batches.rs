@@ -19,6 +19,9 @@
 //! - Times must be repaired from other records: dates or starts are missing, or a clock jumps back.
 //! - The file has one line for each call, and also faults.
 //!
+//! `pack` reads the rows. It calls `add_batch` for each full batch, and `finish` at the end of the
+//! file. Every function here that returns an `Option` gives up with `None`.
+//!
 //! The import ignores fields whose names it does not know. If such a field looks important, the
 //! history gets a *question* for the user. These questions are based on a random `sample` of the
 //! operations. The most important kind of field is a *condition*: the value that a write must find
@@ -86,7 +89,7 @@ pub(super) struct EarlierBatches {
     pub(super) open: Vec<OpRecord>,
 }
 
-/// Packs a file, unless it fits into a single batch.
+/// Packs a file. Returns `None` if it must be read as a whole, or fits into a single batch anyway.
 pub(super) fn pack(
     notation: impl RecordReader,
     words: Vocabulary,
@@ -116,7 +119,7 @@ pub(super) fn pack(
         }
 
         held.extend(batches.parsed.records.drain(size..));
-        batches.split = batches.split.saturating_sub(size);
+        batches.split_count = batches.split_count.saturating_sub(size);
         if batches.add_batch().is_none() {
             return Ok(None);
         }
@@ -131,27 +134,31 @@ pub(super) fn pack(
 
 /// The state of reading one file in batches.
 struct Batches {
+    /// The records of the current batch, and what the passes have learned about the file.
     parsed: RecordSet,
-    /// The number of records in `parsed` whose `[key value]` tuples are split.
-    split: usize,
+    /// The number of records in `parsed` whose `[key value]` tuples are split into key and value.
+    split_count: usize,
+    /// The result so far, which includes the outline.
     packer: Packer,
+    /// The packed events in the order of the file. `finish` puts them in their real order.
     pending: PendingEvents,
     sample: Sample,
-    /// The ignored fields and the questions that some batch has had.
-    remarked: FxHashSet<String>,
+    /// The ignored fields that some batch has had, and the fields that it had questions about.
+    known_ignored_fields: FxHashSet<String>,
     /// The [`possible_conditions`] of all batches.
     conditions: FxHashSet<String>,
     /// The decisions of the first batch, which all others must match.
     decisions: Option<Decisions>,
     /// True if the operations have keys. `None` until the first operation has decided that.
     has_keys: Option<bool>,
-    /// True if a read has returned a value.
-    has_answer: bool,
+    /// True if a read has returned a value. With this field and the next two, `finish` decides
+    /// whether responses may be encoded.
+    has_read_value: bool,
     /// True if a read has returned a value exactly as it was written.
     has_written_answer: bool,
     /// The ways in which writes and reads print fractions, such as `1.0` or `1`.
     fractions: FractionHabits,
-    /// The hashes of the ids of requests, each with its client.
+    /// The hashes of the ids of requests, each with its client, to notice an id that comes again.
     requests: FxHashSet<u64>,
 }
 
@@ -161,21 +168,22 @@ impl Batches {
         parsed.earlier = Some(EarlierBatches::default());
         Batches {
             parsed,
-            split: 0,
+            split_count: 0,
             packer: Packer::new(History::default()),
             pending: PendingEvents::default(),
             sample: Sample::default(),
-            remarked: FxHashSet::default(),
+            known_ignored_fields: FxHashSet::default(),
             conditions: FxHashSet::default(),
             decisions: None,
             has_keys: None,
-            has_answer: false,
+            has_read_value: false,
             has_written_answer: false,
             fractions: FractionHabits::default(),
             requests: FxHashSet::default(),
         }
     }
 
+    /// The number of invocations from earlier batches that have no completion yet.
     fn open_count(&self) -> usize {
         self.parsed.earlier.as_ref().map_or(0, |it| it.open.len())
     }
@@ -186,8 +194,8 @@ impl Batches {
         if !self.parsed.decisions.has_tuples {
             return true;
         }
-        let new = &mut self.parsed.records[self.split..];
-        self.split += new.len();
+        let new = &mut self.parsed.records[self.split_count..];
+        self.split_count += new.len();
         let are_transactions = false;
         new.iter_mut()
             .all(|record| keys::split_record(record, are_transactions))
@@ -198,12 +206,13 @@ impl Batches {
         let is_first = self.decisions.is_none();
         let carried = self.open_count();
         let pairs = self.run_passes()?;
-        if *self.decisions.get_or_insert(self.parsed.decisions) != self.parsed.decisions {
+        let first_decisions = *self.decisions.get_or_insert(self.parsed.decisions);
+        if self.parsed.decisions != first_decisions {
             return None;
         }
 
         if !self.has_written_answer {
-            self.has_answer |= pairs
+            self.has_read_value |= pairs
                 .records
                 .iter()
                 .any(|it| outcome::returned_value(it).is_some());
@@ -224,13 +233,15 @@ impl Batches {
     fn run_passes(&mut self) -> Option<PairedRecords> {
         let (parsed, outline) = (&mut self.parsed, &mut self.packer.outline);
 
-        // The notes of each batch cover those before it.
+        // The passes add their notes again for each batch, and the latest notes hold for all
+        // batches so far. So keep only those.
         outline.notes.clear();
         parsed.finish().ok()?;
         let lacks_clients = parsed.records.first()?.client.is_none();
         let mut pairs = pairs::pair_records(parsed, outline).ok()?;
         outcome::resolve_outcomes(&mut pairs, parsed, outline).ok()?;
 
+        // In these cases, the meaning of a record may depend on records in other batches.
         let keys_expire = parsed.lifetime.is_some();
         let keys_are_row_numbers = parsed.has_rows;
         let has_events_without_clients = lacks_clients && !pairs.are_whole;
@@ -253,10 +264,13 @@ impl Batches {
         ignored::add_questions(pairs, &self.parsed, &mut found);
         self.conditions.extend(possible_conditions(&found));
 
-        let known_before = self.remarked.len();
-        self.remarked.extend(found.questions.iter().map(fields_of));
-        self.remarked.extend(found.left_out);
-        self.sample.add(pairs, self.remarked.len() > known_before);
+        let known_before = self.known_ignored_fields.len();
+        self.known_ignored_fields
+            .extend(found.questions.iter().map(fields_of));
+        self.known_ignored_fields.extend(found.left_out);
+        // The sample keeps such a batch whole, because a rare value may be the cause.
+        let has_new_field = self.known_ignored_fields.len() > known_before;
+        self.sample.add(pairs, has_new_field);
     }
 
     /// Adds the warnings and questions that can be decided only at the end of the file.
@@ -333,6 +347,7 @@ impl Batches {
             return false;
         }
 
+        // `extras` has the rarer fields, such as the id of a request or of a transaction.
         let Some(extras) = &record.extras else {
             return true;
         };
@@ -351,7 +366,8 @@ impl Batches {
     /// registers. The usual guess needs a history, so this makes up a tiny one, with one invocation
     /// for each name. Returns that history, which then has the header and the usual names.
     ///
-    /// Packed values are never lists, so they would play no part in the guess.
+    /// The made-up invocations need no values. Only lists would affect the guess, and
+    /// `stands_alone` admits none but the pair of a cas.
     fn guess_workload(&mut self) -> Option<History> {
         let mut guessed = History::default();
         for (f, index) in self.packer.functions_mut().iter().zip(0..) {
@@ -387,7 +403,7 @@ impl Batches {
         self.add_batch()?;
         // If no read returns a value exactly as it was written, or reads print fractions
         // differently, responses may be encoded. Decoding them needs the whole file.
-        let no_read_matches = self.has_answer && !self.has_written_answer;
+        let no_read_matches = self.has_read_value && !self.has_written_answer;
         let may_be_encoded = no_read_matches || self.fractions.differ();
         if may_be_encoded && !self.parsed.words.meanings.is_literal {
             return None;
@@ -400,6 +416,7 @@ impl Batches {
         packer.outline.warnings.extend(warnings);
         self.pending.put_in_order(&self.parsed, &mut packer)?;
 
+        // Take over the standard names of the operations, such as `read` for `Read`.
         for (f, event) in packer.functions_mut().iter_mut().zip(guessed.events) {
             *f = event.f;
         }

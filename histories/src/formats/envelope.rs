@@ -76,7 +76,8 @@ fn after_prefix(line: &str) -> Option<&str> {
     }
 }
 
-/// Returns the contents of the envelopes at the beginning of a file, if they contain records.
+/// Examines the beginning of a file. If its lines have envelopes with records in them, returns
+/// their contents from the first record on, so that the caller can guess the format.
 pub(super) fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
     // Jepsen can write its log as JSON, with each line in an envelope. That log has many lines
@@ -87,17 +88,20 @@ pub(super) fn sniff(start: &[u8]) -> Option<String> {
     if is_jepsens_json_log {
         return Some("0 :invoke".to_owned());
     }
-    let (mut inner, mut bare) = (Vec::new(), Vec::new());
+    let (mut inner, mut without_envelope) = (Vec::new(), Vec::new());
     for line in start.lines() {
         match contents(line) {
             Some(text) => inner.push(text),
-            None => bare.push(line),
+            None => without_envelope.push(line),
         }
     }
-    let is_table = bare.iter().any(|it| table::find_separator(it).is_some());
+    // A row of a table can look like a prefix and its text, as in `1 | read`.
+    let is_table = without_envelope
+        .iter()
+        .any(|it| table::find_separator(it).is_some());
     let first = inner.iter().position(|it| detect_format(it).is_some())?;
     // At least half of the lines must have envelopes.
-    (inner.len() >= bare.len() && !is_table).then(|| inner[first..].join("\n"))
+    (inner.len() >= without_envelope.len() && !is_table).then(|| inner[first..].join("\n"))
 }
 
 /// Returns a file without its envelopes, and a note if it had any.
@@ -111,7 +115,8 @@ pub(super) fn unwrap<'a>(
     let Some(inner) = inner else {
         return Ok((Box::new(whole), None));
     };
-    let lines = unwrap_lines(BufReader::new(whole), inner.starts_with('{'), remarks);
+    let has_objects = inner.starts_with('{');
+    let lines = unwrap_lines(BufReader::new(whole), has_objects, remarks);
     let note = "each line was taken out of the prefix or the record that a logger put around it";
     Ok((Box::new(lines), Some(note.to_owned())))
 }

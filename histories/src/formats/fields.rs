@@ -10,12 +10,28 @@
 //! record  client 3 puts 7 under "a", from 10 to 15; the field `zone` is ignored
 //! ```
 //!
-//! `RecordSet::add_row` does this for one row, and `RecordSet::finish` runs the steps that need all
-//! records.
+//! `RecordSet::add_row` does this for one row:
+//!
+//! 1. `classify_new_fields` finds the role of each name that is new.
+//! 2. `sort_fields` groups the row's fields by role, and parses its client and its type.
+//! 3. `add_record` builds the record, with `operation_name`, `fill_values` and `fill_times`. These
+//!    *take* the fields that they use out of the row. The fields that remain count as ignored.
+//!
+//! After the last row, `RecordSet::finish` runs the steps that need all records. Where the file is
+//! ambiguous, an `ambiguity::ask_…` function returns an error that asks the user for a flag.
 //!
 //! Jepsen's own names come first. If one of them is missing, a synonym from `words.txt` is
 //! accepted. `clientId`, `client_id` and `Client ID` are the same name. The user can also *declare*
 //! a role with `--field NAME=ROLE`. Such flags are the `Meanings`.
+//!
+//! | module | handles |
+//! |---|---|
+//! | `record` | the many shapes in which a row can hold an operation's name, key and value |
+//! | `own_values` | the arguments and responses of operations that the user's model defines |
+//! | `jepsen` | histories in Jepsen's own terms, which need no guessing |
+//! | `keys` | keys that are packed into values, as in `[key value]` |
+//! | `accounts` | a bank's reads with a column for each account |
+//! | `file_clients` | clients with the same name in several files |
 
 mod accounts;
 mod file_clients;
@@ -340,7 +356,7 @@ impl OpRecord {
 /// The records of a file, and the observations that span all of them.
 #[derive(Default)]
 pub(super) struct RecordSet {
-    /// The role of each field, by its number.
+    /// The role of each field, by the position of its name among all names in the file.
     roles: Vec<Field>,
     /// True if a field has a name that [Jepsen's suites use in their own
     /// way](jepsen::is_suites_own).
@@ -375,12 +391,13 @@ pub(super) struct RecordSet {
     pub(super) remarks: Remarks,
     /// The error for the first row that is not an operation. It is reported only if no row is one.
     first_row_error: Option<ParseError>,
-    /// The latest index of a record, and whether one was missing or not above the one before.
+    /// The index that the file gives its latest record, as Jepsen does in `:index`.
     pub(super) last_index: Option<u64>,
+    /// True if some record's index was missing, or not above the one before.
     has_odd_index: bool,
     /// True if operations are invoked and completed in [Jepsen's own terms](jepsen).
     pub(super) is_jepsens: bool,
-    /// True if the keys are the numbers of rows in a database's table.
+    /// True if the keys are ids from a table of the tested database. These rows are not the file's.
     pub(super) has_rows: bool,
     /// The shortest time to live in seconds, if keys expire.
     pub(super) lifetime: Option<f64>,
@@ -394,14 +411,17 @@ pub(super) struct RecordSet {
     pub(super) result: Option<String>,
     /// The name of the field with the clients.
     pub(super) client_field: Option<String>,
-    /// The names of operations that are not words, such as numbers. `first_unclear` is where the
-    /// first occurs.
+    /// A few names of operations that are not words, such as numbers. `finish` asks what they mean.
     unclear: Vec<String>,
+    /// The position of the first such name.
     first_unclear: Option<Position>,
 }
 
 /// The number of the first named client. It is above every numbered client in a file that has both.
 pub(super) const FIRST_NAMED: u64 = 1 << 40;
+
+/// The most names that `RecordSet::unclear` collects.
+const UNCLEAR_NAMES_MAX: usize = 4;
 
 /// The parsed `type` of a row.
 #[derive(Default)]
@@ -426,7 +446,7 @@ struct SortedRow<'a> {
     /// True if the user has declared the field that holds the client.
     has_declared_client: bool,
     marked: Option<Box<Marked>>,
-    typed: TypeField,
+    type_field: TypeField,
     index: Option<u64>,
     /// All fields except the client and the type.
     fields: RowFields<'a>,
@@ -444,7 +464,7 @@ impl SortedRow<'_> {
         let has_start = self.fields.has(Field::Start);
         let has_end = self.fields.has(Field::End);
         let has_span = has_start && (has_end || self.fields.has(Field::Duration));
-        match self.typed.part {
+        match self.type_field.part {
             None if has_start || has_end => Some(Whole),
             // In `{"type": "ok", "start": 1, "end": 2}`, the type is only the outcome. No other row
             // has the invocation.
@@ -455,7 +475,13 @@ impl SortedRow<'_> {
 }
 
 /// Takes the partition and the offset of an operation on a log, as in Kafka. The partition becomes
-/// part of the key, and the offset part of the response.
+/// part of the key, and the offset part of the response:
+///
+/// | operation | response |
+/// |---|---|
+/// | `append` | `[offset, entry]` |
+/// | `send`, `produce` | `offset` |
+/// | `poll`, `consume` | `[[offset, entry]]` |
 fn take_log_position(
     record: &mut OpRecord,
     fields: &mut RowFields,
@@ -630,6 +656,7 @@ impl RecordSet {
         Ok(())
     }
 
+    /// Moves one field into a row, according to its role.
     fn add_field<'a>(
         &mut self,
         row: &mut SortedRow<'a>,
@@ -655,11 +682,12 @@ impl RecordSet {
                 row.fields.add(Field::End, name, value);
             }
             Field::Request | Field::Result if meanings.field(name).is_none() => {
-                let first = match role {
+                // Remember the name of the first field whose role was only guessed from that name.
+                let guessed_name = match role {
                     Field::Request => &mut self.request,
                     _ => &mut self.result,
                 };
-                first.get_or_insert_with(|| name.to_owned());
+                guessed_name.get_or_insert_with(|| name.to_owned());
                 row.fields.add(role, name, value);
             }
             _ => row.fields.add(role, name, value),
@@ -695,6 +723,7 @@ impl RecordSet {
         Ok(())
     }
 
+    /// Sets a row's type. A field with such a name may turn out to hold the operation instead.
     fn add_type_field<'a>(
         &mut self,
         row: &mut SortedRow<'a>,
@@ -705,16 +734,16 @@ impl RecordSet {
         // With two type fields, one may name the operation, and the other its start or its end, as
         // in `{"kind": "read", "type": "invoke"}`. They may come in either order.
         if let Value::Text(word) = &value
-            && !row.typed.is_empty()
+            && !row.type_field.is_empty()
         {
             let mut other = self.parse_type(place, word.clone());
             let names_operation = |(_, word): &(Position, String)| is_known(word);
-            // If the first field named the operation, swap the two. `row.typed` then has the start
-            // or the end in both orders, and `other` the operation.
-            if other.part.is_some() && row.typed.word.as_ref().is_some_and(names_operation) {
-                std::mem::swap(&mut row.typed, &mut other);
+            // If the first field named the operation, swap the two. `row.type_field` then has the
+            // start or the end in both orders, and `other` the operation.
+            if other.part.is_some() && row.type_field.word.as_ref().is_some_and(names_operation) {
+                std::mem::swap(&mut row.type_field, &mut other);
             }
-            if row.typed.part.is_some()
+            if row.type_field.part.is_some()
                 && let Some((_, word)) = other.word.filter(names_operation)
             {
                 row.fields.add(Field::Op, name, Value::Text(word));
@@ -723,17 +752,17 @@ impl RecordSet {
         }
 
         // Only Jepsen's own name replaces a type that the row already has.
-        if name != "type" && !row.typed.is_empty() {
+        if name != "type" && !row.type_field.is_empty() {
             row.fields.add(Field::Unknown, name, value);
             return Ok(());
         }
 
         match value {
             Value::Null => {}
-            Value::Text(word) => row.typed = self.parse_type(place, word),
+            Value::Text(word) => row.type_field = self.parse_type(place, word),
             // Porcupine's events have `Kind`: 0 for a call, and 1 for a return.
-            Value::Int(0) if name == "Kind" => row.typed.part = Some(Begin),
-            Value::Int(1) if name == "Kind" => row.typed.part = Some(End),
+            Value::Int(0) if name == "Kind" => row.type_field.part = Some(Begin),
+            Value::Int(1) if name == "Kind" => row.type_field.part = Some(End),
             // A number or a boolean may be the code of the operation.
             Value::Int(_) | Value::Bool(_) => row.fields.add(Field::Op, name, value),
             _ => return Err(place.expected("a type: invoke, ok, fail or info")),
@@ -745,7 +774,7 @@ impl RecordSet {
     fn add_record(&mut self, row: &mut SortedRow) -> ParseResult<()> {
         let op_field = row.fields.get(Field::Op);
         let has_op_field = op_field.is_some_and(|field| field.value != Value::Null);
-        let f = self.operation_name(&mut row.fields, &mut row.typed, row.place);
+        let f = self.operation_name(&mut row.fields, &mut row.type_field, row.place);
         if let Some(seconds) = row.fields.take_lifetime() {
             self.lifetime = Some(seconds.min(self.lifetime.unwrap_or(seconds)));
         }
@@ -753,7 +782,7 @@ impl RecordSet {
         if f.as_deref() == Some("none") {
             return Ok(());
         }
-        if let Some((place, word)) = &row.typed.word
+        if let Some((place, word)) = &row.type_field.word
             && !row.is_nemesis()
         {
             return ambiguity::ask_outcome(*place, "`type` is", word);
@@ -765,7 +794,7 @@ impl RecordSet {
             place: row.place,
             client: row.client,
             part: part.unwrap_or(Whole),
-            kind: row.typed.kind,
+            kind: row.type_field.kind,
             f: f.unwrap_or_default(),
             ..OpRecord::default()
         };
@@ -847,6 +876,8 @@ impl RecordSet {
         Ok(())
     }
 
+    /// Parses a client's number or name. A value of any other type is ignored, except in Jepsen's
+    /// own field `process`.
     fn parse_client(
         &mut self,
         place: Position,
@@ -876,16 +907,20 @@ impl RecordSet {
         *self.clients.entry(name).or_insert(next)
     }
 
+    /// Parses the word in a type field. The word may mark an event, as `call` and `return` do, or
+    /// give an outcome, as `timeout` does. An outcome also makes the row a completion.
     fn parse_type(&mut self, place: Position, word: String) -> TypeField {
-        let end = match &*word {
+        // `None` if the word must be read as an outcome.
+        let event = match &*word {
             jepsens @ ("invoke" | "ok") => Some(jepsens),
             "fail" | "info" => None,
             _ if self.words.user_outcome(&word).is_some() => None,
             _ => synonyms::meaning("end", &normalize(&word)),
         };
-        let (part, kind, word) = match end {
+        let (part, kind, word) = match event {
             Some("invoke") => (Some(Begin), None, None),
             Some("ok") => (Some(End), Some(Kind::Ok), None),
+            // A word such as `return`, which leaves the outcome open.
             Some(_) => (Some(End), None, None),
             None => match self.words.classify(&word) {
                 // `Wrong` is a vague word for a failure. `Absent` says that nothing was there.
@@ -903,29 +938,28 @@ impl RecordSet {
     fn operation_name(
         &mut self,
         fields: &mut RowFields,
-        typed: &mut TypeField,
+        type_field: &mut TypeField,
         place: Position,
     ) -> Option<String> {
         let mut f = fields.take_operation();
         let word = f.as_ref().and_then(Value::as_text);
-        if typed.is_empty() && matches!(word, Some("call" | "return")) {
+        if type_field.is_empty() && matches!(word, Some("call" | "return")) {
             // As TiPocket writes its histories.
-            typed.part = Some(if word == Some("call") { Begin } else { End });
+            type_field.part = Some(if word == Some("call") { Begin } else { End });
             f = fields.take_some(Field::Op);
             let number = f.as_ref().and_then(Value::as_u64);
             let name = number.and_then(|it| synonyms::words_in("tipocket").nth(it as usize));
             f = name.map(|(_, name)| name.into()).or(f);
         }
-        let f = f.or_else(|| Some(Value::Text(typed.word.take()?.1)))?;
-        let (name, is_clear) = match f {
+        let f = f.or_else(|| Some(Value::Text(type_field.word.take()?.1)))?;
+        let (name, is_word) = match f {
             Value::Text(name) => (name, true),
             other => (other.to_string(), false),
         };
         if let Some(known) = self.words.operation(&name) {
             return Some(known.to_owned());
         }
-        // Collect a few numeric names, to ask the user about them at the end.
-        if !is_clear && !self.unclear.contains(&name) && self.unclear.len() < 4 {
+        if !is_word && !self.unclear.contains(&name) && self.unclear.len() < UNCLEAR_NAMES_MAX {
             self.first_unclear.get_or_insert(place);
             self.unclear.push(name.clone());
         }
@@ -1037,7 +1071,8 @@ impl RecordSet {
         // A file may have the date in one field, and only the time of day in the others.
         let date = fields.take_if(Field::Date, |it| times::parse_time(it).is_none());
         fields.drop_unset_end();
-        let written = fields.time_beside_duration();
+        // If the call has a duration, note its one time field before that is taken.
+        let time_field = fields.time_beside_duration();
         let mut time = |role, name| {
             let is_time = |it: &Value| !it.as_text().is_some_and(super::outcome::is_nothing);
             let Some(value) = fields.take_some(role).filter(is_time) else {
@@ -1073,12 +1108,12 @@ impl RecordSet {
                 "`{name}` to be a duration such as 5ms, found {value}"
             ))
         };
-        let written = written.ok_or_else(|| missing_field(place, "start", "a number"))?;
+        let time_field = time_field.ok_or_else(|| missing_field(place, "start", "a number"))?;
+        // The time and the duration may have different units, which a later pass compares. So the
+        // duration carries a description of both fields. Successive calls share an equal one.
         let latest = &mut self.clock.latest_fields;
-        // Describe the two fields, the time and the duration. Calls share one description while it
-        // stays the same.
-        let both = TimeFields::share(latest, &written, name, &self.words.meanings);
-        let duration = RawDuration::new(value, both).ok_or_else(expected)?;
+        let both_fields = TimeFields::share(latest, &time_field, name, &self.words.meanings);
+        let duration = RawDuration::new(value, both_fields).ok_or_else(expected)?;
         record.extras_mut().duration = Some(duration);
         self.spellings.durations.set(record.number, value);
         Ok(())
@@ -1112,6 +1147,7 @@ impl RecordSet {
         Ok(())
     }
 
+    /// Parses one time of a record. Also notes its resolution, and its spelling for reports.
     fn read_time(
         &mut self,
         record: &OpRecord,

@@ -17,6 +17,13 @@
 //! For a field without such a pattern, [`questions`] proposes meanings. `verify` tries each, and
 //! asks the user if one changes the verdict. [`options`] handles names such as `ttl`, which are
 //! suspicious whatever their values are.
+//!
+//! The parts of this file, in order:
+//!
+//! 1. A `Column` collects the values of one ignored field from the *records*, the rows of the log.
+//! 2. A `CompletedOp` joins the records of one successful operation. Only these count as evidence.
+//! 3. A `FieldProfile` pairs a column's values with their operations. Its method `pattern` tests
+//!    the rows of the table.
 
 mod options;
 mod questions;
@@ -27,7 +34,7 @@ use std::hash::Hash;
 pub(super) use self::options::expiry_question;
 pub(super) use self::questions::add_questions;
 use super::ambiguity::abbreviate;
-use super::fields::RecordPart::{Begin, End};
+use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, is_cas};
 use super::pairs::PairedRecords;
 use super::times::{RawTime, parse_time};
@@ -51,15 +58,17 @@ pub(super) fn columns(records: &[OpRecord]) -> Vec<Column<'_>> {
     gather(records.iter().enumerate())
 }
 
-/// The ignored fields of numbered records. An invocation and its completion may share a number. If
-/// both have the field, the completion's value counts.
+/// Returns a column for each ignored field. Each record comes with the position that its cells get.
+/// An invocation and its completion may come in a row with the same position. If both have the
+/// field, the completion's value replaces the other.
 fn gather<'a>(records: impl Iterator<Item = (usize, &'a OpRecord)>) -> Vec<Column<'a>> {
-    let (mut columns, mut numbers) = (Vec::<Column>::new(), HashMap::new());
+    let (mut columns, mut index_by_name) = (Vec::<Column>::new(), HashMap::new());
     for (at, record) in records {
         for (name, value) in &record.extras().ignored {
-            let number = *numbers.entry(name).or_insert(columns.len());
-            columns.resize_with(numbers.len(), Column::default);
-            let column = &mut columns[number];
+            // A new name gets a new column at the end.
+            let index = *index_by_name.entry(name).or_insert(columns.len());
+            columns.resize_with(index_by_name.len(), Column::default);
+            let column = &mut columns[index];
             column.name = name;
             if *value != Value::Null {
                 column.cells.pop_if(|(last, _)| *last == at);
@@ -74,6 +83,7 @@ fn gather<'a>(records: impl Iterator<Item = (usize, &'a OpRecord)>) -> Vec<Colum
 }
 
 impl Column<'_> {
+    /// Returns true if some value occurs more than once.
     pub(super) fn repeats(&self) -> bool {
         self.values.len() < self.cells.len()
     }
@@ -89,6 +99,7 @@ impl Column<'_> {
         format!("`{}` (such as {sample})", in_line(self.name))
     }
 
+    /// Returns true if the column has values, and all of them pass the test.
     fn all(&self, is: impl Fn(&Value) -> bool) -> bool {
         !self.values.is_empty() && self.values.iter().all(|it| is(it))
     }
@@ -114,19 +125,22 @@ struct CompletedOp<'a> {
     is_query: bool,
 }
 
+/// Returns the operations that succeeded, in the order of their last records.
 fn completed_ops(pairs: &PairedRecords) -> Vec<CompletedOp<'_>> {
     let records = &pairs.records;
-    let has_times = records.iter().all(|it| it.begin.is_some());
-    let completed = |at: usize| {
-        let begun = pairs.begins[at]?;
-        let (begin, end) = (&records[begun], &records[at]);
-        // The record of a single event keeps its time in `begin`, even if it is a completion
-        // (`End`).
+    // The time of a record is in its field `begin`, even if the record is a completion. Only the
+    // record of a whole operation has a second time, in `end`.
+    let time_of = |record: &OpRecord| record.begin;
+    let has_times = records.iter().all(|it| time_of(it).is_some());
+
+    let op_ending_at = |end_at: usize| {
+        let begin_at = pairs.begins[end_at]?;
+        let (begin, end) = (&records[begin_at], &records[end_at]);
         let span = match end.part {
             Begin => return None,
-            End if !has_times => [begun as RawTime, at as RawTime],
-            End => [begin.begin?, end.begin?],
-            _ => [end.begin?, end.end.or(end.begin)?],
+            End if !has_times => [begin_at as RawTime, end_at as RawTime],
+            End => [time_of(begin)?, time_of(end)?],
+            Whole => [time_of(end)?, end.end.or(time_of(end))?],
         };
         (end.kind == Some(Kind::Ok)).then(|| CompletedOp {
             begin,
@@ -135,7 +149,7 @@ fn completed_ops(pairs: &PairedRecords) -> Vec<CompletedOp<'_>> {
             is_query: is_query(&begin.f),
         })
     };
-    (0..records.len()).filter_map(completed).collect()
+    (0..records.len()).filter_map(op_ending_at).collect()
 }
 
 impl CompletedOp<'_> {
@@ -153,13 +167,15 @@ impl CompletedOp<'_> {
     }
 }
 
-/// The pattern in the values of a field.
+/// The pattern in the values of a field. The first two are harmless. They are told apart because
+/// `questions` still has a few doubts about each, such as that a descriptive field is a tenant.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FieldPattern {
     /// One value for all operations of the same name.
     Label,
     /// A property of the client or the key, an id, a clock or a duration.
     Descriptive,
+    /// None of the harmless patterns.
     Unexplained,
 }
 
@@ -167,12 +183,14 @@ enum FieldPattern {
 struct FieldProfile<'a> {
     column: &'a Column<'a>,
     ops: &'a [CompletedOp<'a>],
-    /// True if the operations of each name have the field always or never. Reads that found nothing
-    /// may lack it, here and for `is_everywhere`.
-    is_regular: bool,
+    /// True if the operations of each name have the field always or never: for example, all writes
+    /// and no reads. Reads that found nothing may lack it, here and for `is_everywhere`.
+    is_always_or_never: bool,
     /// True if all operations have the field.
     is_everywhere: bool,
+    /// True if at least one update has the field.
     is_on_updates: bool,
+    /// True if at least one query has the field.
     is_on_queries: bool,
 }
 
@@ -184,29 +202,35 @@ impl<'a> FieldProfile<'a> {
     fn new(column: &'a Column<'a>, ops: &'a [CompletedOp<'a>], counts: &OpCounts) -> Self {
         let carriers = || column.cells.iter().map(|(at, _)| &ops[*at]);
         let carrier_counts = count_by_name(carriers());
-        let is_regular = carrier_counts
+        let is_always_or_never = carrier_counts
             .iter()
             .all(|(f, count)| counts.get(f) == Some(count));
         FieldProfile {
             column,
             ops,
-            is_regular,
-            is_everywhere: is_regular && carrier_counts.len() == counts.len(),
+            is_always_or_never,
+            is_everywhere: is_always_or_never && carrier_counts.len() == counts.len(),
             is_on_updates: carriers().any(|it| !it.is_query),
             is_on_queries: carriers().any(|it| it.is_query),
         }
     }
 
+    /// Returns each operation that has the field, with its value.
     fn cells(&self) -> impl Iterator<Item = (&'a CompletedOp<'a>, &'a Value)> + Clone {
         let cells = self.column.cells.iter();
         cells.map(|(at, value)| (&self.ops[*at], *value))
     }
 
-    /// Classifies the field. A field that only one of many operations has is trivially constant,
-    /// which is no evidence. So it counts as a `Label` only if the caller passes `is_one_enough`.
-    fn pattern(&self, is_one_enough: bool) -> FieldPattern {
-        let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
-        if self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some() {
+    /// Classifies the field.
+    ///
+    /// A field that only one of many operations has is trivially constant, which is no evidence. So
+    /// it counts as a `Label` only with `may_be_label_if_single`. Under a valid verdict, the
+    /// caller sets that for a part of a response, which cannot be a condition of the call.
+    fn pattern(&self, may_be_label_if_single: bool) -> FieldPattern {
+        let has_enough_evidence =
+            self.column.cells.len() > 1 || self.ops.len() == 1 || may_be_label_if_single;
+        let is_constant_per_name = || self.constant_in(|it| &it.f).is_some();
+        if self.is_always_or_never && has_enough_evidence && is_constant_per_name() {
             FieldPattern::Label
         } else if self.is_per_client_or_key()
             || self.is_id()
@@ -219,7 +243,8 @@ impl<'a> FieldProfile<'a> {
         }
     }
 
-    /// Returns the number of groups of operations, if the field has one value in each.
+    /// Groups the operations by `group`, such as their client. If the field has a single value
+    /// within each group, returns the number of groups.
     fn constant_in<K: Eq + Hash>(&self, group: impl Fn(&'a OpRecord) -> K) -> Option<usize> {
         let mut values = HashMap::new();
         let mut cells = self.cells();
@@ -234,17 +259,23 @@ impl<'a> FieldProfile<'a> {
         self.column.all(is_yes_or_no)
     }
 
-    /// Returns true if the field is constant for each client or for each key, and some of them
-    /// repeat.
+    /// Returns true if the field has one value for each client, or one for each key.
     fn is_per_client_or_key(&self) -> bool {
-        let repeats = |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
-        // Yes and no easily fit a client or a key by chance, so each must occur several times.
-        let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
-        let is_no_chance =
-            || !self.is_switch() || self.column.values.iter().copied().all(is_common);
-        let is_per_client = || repeats(self.constant_in(|it| it.client));
-        let is_per_key = || repeats(self.constant_in(|it| &it.key));
-        self.is_everywhere && (is_per_client() || is_per_key()) && is_no_chance()
+        /// Yes and no easily fit a client or a key by chance, so each must occur this many times.
+        const YES_OR_NO_COUNT_MIN: usize = 4;
+
+        // With one operation in each group, any field would be constant. So there must be fewer
+        // groups than operations.
+        let is_telling =
+            |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
+        let is_per_client = || is_telling(self.constant_in(|it| it.client));
+        let is_per_key = || is_telling(self.constant_in(|it| &it.key));
+
+        let is_common =
+            |value| self.cells().filter(|it| it.1 == value).count() >= YES_OR_NO_COUNT_MIN;
+        let may_be_chance =
+            || self.is_switch() && !self.column.values.iter().copied().all(is_common);
+        self.is_everywhere && (is_per_client() || is_per_key()) && !may_be_chance()
     }
 
     /// Returns true if the field looks like an id: nearly every operation has its own value.
@@ -255,7 +286,7 @@ impl<'a> FieldProfile<'a> {
         /// The number of bytes from which a value looks like a generated id, such as a UUID.
         const LONG_ID_BYTES: usize = 8;
 
-        let (different, all) = (self.column.values.len(), self.column.cells.len());
+        let (distinct, total) = (self.column.values.len(), self.column.cells.len());
         if !self.is_everywhere {
             // A field that only some kinds of operation have needs stronger evidence: all its
             // values are long and distinct. A time that only reads have is no id, because it may
@@ -264,17 +295,20 @@ impl<'a> FieldProfile<'a> {
                 it.to_text().len() >= LONG_ID_BYTES
                     && (self.is_on_updates || parse_time(it).is_none())
             };
-            return self.is_regular && different == all && all > 1 && self.column.all(is_long_id);
+            return self.is_always_or_never
+                && distinct == total
+                && total > 1
+                && self.column.all(is_long_id);
         }
 
         // Allow a tenth of the values to repeat, as measurements do now and then.
-        let are_distinct = different * 10 >= all * 9;
+        let are_distinct = distinct * 10 >= total * 9;
         // In a short log, distinct words such as `acme` and `globex` may be tenants, which matter.
         // But if no field names the clients, the words are probably their names, which are harmless
         // too.
         let has_no_clients = self.ops[0].begin.client.is_none();
         let has_digits = |it: &Value| it.to_text().contains(char::is_numeric);
-        let may_be_tenants = all < MANY_VALUES && !has_no_clients && !self.column.all(has_digits);
+        let may_be_tenants = total < MANY_VALUES && !has_no_clients && !self.column.all(has_digits);
         are_distinct && !self.is_switch() && !may_be_tenants
     }
 
@@ -300,24 +334,32 @@ impl<'a> FieldProfile<'a> {
         events.sort_unstable_by_key(|(time, is_end, ..)| (*time, *is_end));
 
         // For each group, the highest value among the operations that have ended so far.
-        let (mut highest, mut is_compared) = (HashMap::new(), false);
-        let grows = events.into_iter().all(|(_, is_end, number, op)| {
-            let highest = highest.entry(group(op.begin)).or_insert(None);
-            *highest = (*highest).max(is_end.then_some(number));
-            is_compared |= !is_end && highest.is_some();
-            is_end || *highest <= Some(number)
-        });
-        grows && is_compared
+        let mut highest_ended: HashMap<K, RawTime> = HashMap::new();
+        let mut has_compared = false;
+        for (_, is_end, number, op) in events {
+            let op_group = group(op.begin);
+            if is_end {
+                let highest = highest_ended.entry(op_group).or_insert(number);
+                *highest = number.max(*highest);
+            } else if let Some(&highest) = highest_ended.get(&op_group) {
+                if number < highest {
+                    return false;
+                }
+                has_compared = true;
+            }
+        }
+        has_compared
     }
 
     /// Returns true if the field grows with time for each key or each client, like a clock or a
-    /// revision.
+    /// revision. A time that only reads have does not count, because it may say which state they
+    /// ask for.
     fn is_clock(&self) -> bool {
         // A version that updates expect grows too, but it is not harmless. Its sign is that only
         // updates have it, and that two of them compete for the same value.
         let may_be_expected_version = || !self.is_on_queries && self.is_reused();
         let grows_per_client = || self.is_everywhere && self.grows_in(|it| it.client);
-        self.is_regular
+        self.is_always_or_never
             && self.is_on_updates
             && !self.is_switch()
             && !may_be_expected_version()

@@ -37,7 +37,8 @@ use crate::{Choice, Event, History, Kind, Process, Question, Truncated, Value, s
 /// The number of clients' names that a note lists with their numbers.
 const NAMES_SHOWN: usize = 8;
 
-/// Reads records in any notation.
+/// Imports a log in any notation. `words` has the meanings of its names, including those that the
+/// user's flags declare.
 pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResult<History> {
     let mut rows = RowReader::new(notation);
     let mut parsed = RecordSet::new(words);
@@ -117,20 +118,13 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     // Warn of flags `--outcome NAME:VALUE=…` that apply to nothing in this file.
     history.warnings.extend(parsed.mark_usage.check(meanings)?);
 
-    // Normalise the responses, unless the user has passed `--as-written`, or a model defines the
-    // operations.
+    // `is_literal` is true with `--as-written`. Own operations are those of the user's model.
     let has_own_operations = meanings.own_operations.is_some();
     if !meanings.is_literal && !has_own_operations {
-        if !parsed.is_jepsens {
-            // Turn the 0 or `""` of a take from an empty queue into nil. Jepsen's files write nil
-            // themselves.
-            outcome::empty_takes::fill_nil(&mut pairs.records, &mut history);
-        }
-        // Spell fractions in responses as they were written: 1.50 becomes 1.5.
-        outcome::respell(&mut pairs.records);
-        outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
+        normalise_responses(&mut pairs, parsed.is_jepsens, &mut history);
     }
-    if parsed.lifetime.is_some() {
+    let do_keys_expire = parsed.lifetime.is_some();
+    if do_keys_expire {
         allow_for_expiry(&mut pairs, &parsed, &mut history);
     }
 
@@ -139,7 +133,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     history.warnings.extend(warnings);
     history.final_reads = find_final_reads(&pairs);
 
-    // The facts about the order of the calls, apart from their times.
+    // The *evidence* is all that is known about the order of the calls, apart from their times.
     let mut evidence = parsed.evidence();
     let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
     // By default, two calls of a client may be made concurrent if their times are equal, by moving
@@ -150,8 +144,11 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     }
     // Either each record is a whole operation, or each is an invocation or a completion.
     let sessions = if pairs.are_whole {
-        check_times(&mut pairs.records, &parsed, &mut history);
-        add_timed(
+        // Warn if the clock is too coarse to order the calls.
+        let is_clock_coarse =
+            order::note_coarseness(&mut CallSpan::of_all(&pairs.records), &mut history);
+        handle_repeated_lines(&mut pairs.records, is_clock_coarse, &parsed, &mut history);
+        add_whole_operations(
             &mut history,
             pairs.records,
             parsed.request.take(),
@@ -176,12 +173,27 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     // Split operations on the whole store, such as `clear`, into one for each key. A mistake in the
     // events is reported when they are checked.
     let _ = split::split_whole_store(&mut history);
+    // `named` is the kind of object, such as `queue`, if the name of a field or operation reveals
+    // it.
     workload::guess(&mut history, parsed.named);
+    // `has_rows` is true if the log is about the rows of a table, whose ids were taken as keys.
     let are_keys_from_ids = parsed.has_rows;
     if are_keys_from_ids {
         ask_whether_id_is_key(&history)?;
     }
     Ok(history)
+}
+
+/// Rewrites responses in the form that the checkers expect.
+fn normalise_responses(pairs: &mut PairedRecords, is_jepsens: bool, history: &mut History) {
+    if !is_jepsens {
+        // Turn the 0 or `""` of a take from an empty queue into nil. Jepsen's files write nil
+        // themselves.
+        outcome::empty_takes::fill_nil(&mut pairs.records, history);
+    }
+    // Spell fractions in responses as the writes did: 1.50 becomes 1.5.
+    outcome::respell(&mut pairs.records);
+    outcome::decode_answers(&mut pairs.records, is_jepsens, history);
 }
 
 /// Adapts a log whose keys expire. A read of nil may then be right at any time, so it counts as
@@ -234,12 +246,15 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
     ignored::add_questions(pairs, parsed, history);
 }
 
-/// Warns of a clock that is too coarse to order the calls. Also finds the lines that repeat an
-/// earlier line with all its times, as when a log is collected twice. It drops them or asks about
-/// them, depending on `--repeated-lines`.
-fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
+/// Finds the lines that repeat an earlier line with all its times, as when a log is collected
+/// twice. `--repeated-lines` says whether to drop or keep them. Without that flag, adds a question.
+fn handle_repeated_lines(
+    records: &mut Vec<OpRecord>,
+    is_clock_coarse: bool,
+    parsed: &RecordSet,
+    history: &mut History,
+) {
     let meanings = &parsed.words.meanings;
-    let is_coarse = order::note_coarseness(&mut CallSpan::of_all(records), history);
     let mut seen = HashSet::new();
     let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
@@ -263,7 +278,7 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
             .iter()
             .all(|it| is_common_repeat(&it.f, &CallSpan::new(it, 0), slack));
         let line = parsed.files.describe(first.place.line);
-        history.ask(ask_about_repeat(&line, is_coarse || are_common));
+        history.ask(ask_about_repeat(&line, is_clock_coarse || are_common));
     }
 }
 
@@ -285,8 +300,8 @@ pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
     }
 }
 
-/// Asks whether a repeated line is another operation. Equal lines are common with a coarse clock;
-/// if `is_harmless`, the question only matters for an invalid verdict.
+/// Asks whether a repeated line is another operation. `is_harmless` says that real calls may well
+/// have equal lines, as with a coarse clock. A valid verdict is then accepted without the question.
 pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
     let topic = format!(
         "whether {line}, which repeats another with its times, is another operation (keep), \
@@ -300,7 +315,7 @@ pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
 
 /// Adds whole operations, in the order of their times. `request` is the name of the field with the
 /// ids of requests, if there is one.
-fn add_timed(
+fn add_whole_operations(
     history: &mut History,
     mut records: Vec<OpRecord>,
     request: Option<String>,
@@ -357,8 +372,9 @@ fn add_events(
     });
     arrangement.apply(&mut records);
 
-    // The arrangement has the processes only if it has ordered the events as calls. Otherwise a
-    // client needs a new process only after an unknown outcome, and `Sessions` numbers those.
+    // To order the events, the arrangement may have paired them into calls. It has then given each
+    // its process too. Otherwise `Sessions` does that here: a client keeps its process until a call
+    // has an unknown outcome.
     let mut sessions = Sessions::new(records.iter().filter_map(OpRecord::client_number));
     for (at, record) in records.into_iter().enumerate() {
         let source = record.source();
@@ -397,7 +413,8 @@ pub(super) fn to_event(record: OpRecord) -> Event {
 ///
 /// During the import, a numbered client keeps its number, and a named client has a number from
 /// `FIRST_NAMED` upwards, which `names` gives. If all clients are named, this function also
-/// renumbers the processes from 0.
+/// renumbers the processes from 0. So `alice` and `bob` become the processes 0 and 1, and a note
+/// says so.
 pub(super) fn name_processes(
     history: &mut History,
     names: &HashMap<String, u64>,
@@ -429,14 +446,15 @@ pub(super) fn name_processes(
         return;
     }
 
-    // Renumber the processes wherever the history refers to them.
+    // Renumber the processes wherever the history refers to them: in its events, and in `sessions`,
+    // which maps each added process to the first process of its client.
     for event in &mut history.events {
         if let Process::Client(number) = &mut event.process {
             *number -= shift;
         }
     }
-    let split = history.sessions.iter();
-    history.sessions = split
+    let added_processes = history.sessions.iter();
+    history.sessions = added_processes
         .map(|(process, first_process)| (process - shift, first_process - shift))
         .collect();
 

@@ -1,9 +1,19 @@
-//! Jepsen's histories in EDN (`history.edn`), read and written.
+//! Writes histories in Jepsen's EDN format (`history.edn`), and reads such files back. A file from
+//! Tribunal is *native*, and must give the same history again. A *foreign* file, such as one from
+//! Jepsen, is only recognised here, and left to the caller.
 //!
-//! Jepsen's files have no header. Tribunal's begin with one in a comment, so that nothing is lost:
-//! `; {"format":"tribunal-history",…}`. If every event of a client has a key, it has
-//! `"tuples":true`, and values are written as in Jepsen: `[key value]`. The first word of a
-//! micro-operation is written as a keyword, as Elle expects.
+//! Jepsen's files have no header. A native file has its header in a comment, which Jepsen skips:
+//!
+//! ```text
+//! ; {"format":"tribunal-history",…,"tuples":true}
+//! {:index 0, :time 5, :process 0, :type :invoke, :f :write, :value [1 7]}
+//! ```
+//!
+//! This event writes 7 to key 1. With `"tuples":true`, keys and values are paired as in Jepsen.
+//! Otherwise an event's key has its own field: `:key 1, :value 7`.
+//!
+//! In a transaction, the name of each micro-operation is written as a keyword, as Elle expects:
+//! `[:append 1 7]`.
 
 use std::io::{self, Read, Write};
 
@@ -21,6 +31,7 @@ use crate::{Event, Header, History, Kind, Process, Value};
 struct HeaderComment {
     #[serde(flatten)]
     header: Header,
+    // True if the values of clients' events are written as `[key value]`.
     tuples: bool,
 }
 
@@ -31,6 +42,9 @@ pub(super) enum EdnFile<R> {
 }
 
 /// Opens an EDN file, and tells from its first comment whether Tribunal wrote it.
+///
+/// Fractions and huge integers in a native file always stay numbers. For a foreign file, `words`
+/// decides that: it has the settings for interpreting such files.
 pub(super) fn open<R: Read>(source: R, words: &Vocabulary) -> ParseResult<EdnFile<R>> {
     let mut edn = EdnReader::new(ByteReader::new(source));
     let Some(comment) = edn
@@ -55,6 +69,7 @@ pub(super) fn open<R: Read>(source: R, words: &Vocabulary) -> ParseResult<EdnFil
     }))
 }
 
+/// Reads the events of a native file. A *row* is one EDN map, as a list of fields.
 pub(super) struct NativeReader<R> {
     pub(super) header: Header,
     tuples: bool,
@@ -77,7 +92,9 @@ impl<R: Read> NativeReader<R> {
         };
         let line = row.place.line;
         let mut event = native_event(&mut row, &self.rows.names)?;
+        // Hand the row's memory back to the parser, for the next row.
         self.rows.notation.reuse(row);
+
         // Split `[key value]` again.
         if self.tuples
             && event.process != Process::Nemesis
@@ -91,8 +108,12 @@ impl<R: Read> NativeReader<R> {
     }
 }
 
+/// Builds an event from the fields of a row. Each field has its name as an index into `names`.
+/// Unknown fields are ignored.
 fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
+    // The first three arguments are placeholders for the fields that every row must have.
     let mut event = Event::new(Process::Nemesis, Kind::Info, "", Value::Null);
+    // The first part of the key or the value that is no valid `Value`.
     let mut invalid = None;
     let mut missing: Vec<&str> = vec!["process", "type", "f"];
     for field in row.fields.drain(..) {
@@ -104,6 +125,7 @@ fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
         let number = field.value.as_u64().or_else(|| text?.parse().ok());
         let whole = || number.ok_or_else(|| refuse("a whole number"));
         match (name, field.value) {
+            // The placeholder is right already.
             ("process", Value::Text(name)) if name == "nemesis" => {}
             ("process", _) => {
                 let expected = "a process: a whole number, or nemesis";
@@ -134,7 +156,10 @@ fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
     }
     // The values of the nemesis may be anything.
     match invalid.filter(|_| event.process != Process::Nemesis) {
-        Some(invalid) => Err(invalid.0.expected(invalid.1)),
+        Some(invalid) => {
+            let (position, expected) = *invalid;
+            Err(position.expected(expected))
+        }
         None => Ok(event),
     }
 }
@@ -142,10 +167,10 @@ fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
 pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> {
     let is_nemesis = |event: &Event| event.process == Process::Nemesis;
     let mut events = history.events.iter();
-    // Use tuples if there are clients, all their events have keys, and no event of the nemesis has
-    // one.
-    let tuples = !events.clone().all(is_nemesis)
-        && events.all(|event| event.key.is_some() != is_nemesis(event));
+    // With tuples, the reader splits the value of every client's event, and of no other. So they
+    // fit only if exactly the clients' events have keys.
+    let has_clients = !events.clone().all(is_nemesis);
+    let tuples = has_clients && events.all(|event| event.key.is_some() != is_nemesis(event));
     let header = history.header.clone();
     let comment = HeaderComment { header, tuples };
     writeln!(sink, "; {}", serde_json::to_string(&comment)?)?;

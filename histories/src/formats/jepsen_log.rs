@@ -13,7 +13,8 @@
 //!
 //! `jepsen.log` also has many other *entries*, each a message with a date, a level and a logger.
 //! They are skipped. But a damaged operation must not be skipped with them, because a missing write
-//! causes a false violation.
+//! causes a false violation. The usual damage is a *torn* line, which breaks off in the middle. The
+//! next line may then continue right behind it. `LogReader::read_line` lists the cases.
 //!
 //! Porcupine includes such logs of Jepsen's etcd test (`test_data/jepsen` and `test_data/etcd`). In
 //! its model, a failed cas has observed a different value. Use `--failed-cas observed` for that. By
@@ -45,7 +46,8 @@ pub(super) fn is_etcd(line: &str) -> bool {
 /// Returns true if a line comes from Jepsen: it has an operation, or the prefix of `jepsen.log`,
 /// whose dates end with `{GMT}`.
 pub(super) fn is_line(line: &str) -> bool {
-    find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
+    let has_log_prefix = line.contains("{GMT}\t") && line.contains("[jepsen ");
+    find_operation(line).is_some() || has_log_prefix
 }
 
 /// Returns a line without the prefix of Jepsen's own logger.
@@ -75,8 +77,11 @@ fn find_operation(line: &str) -> Option<usize> {
 fn is_torn(line: &str) -> bool {
     let words = Vec::from_iter(message_of(line).split_ascii_whitespace());
     match words[..] {
+        // `3`
         [process] => process.parse::<u64>().is_ok(),
+        // `3 :inv`
         [_, kind] if TYPES.iter().any(|known| known.starts_with(kind)) => true,
+        // `… :ok :write …`
         _ => words
             .windows(2)
             .any(|both| TYPES.contains(&both[0]) && both[1].starts_with(':')),
@@ -89,8 +94,8 @@ fn is_entry(line: &str) -> bool {
     prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
 }
 
-/// The length of a prefix before its level or its thread. It grows if a torn line runs into this
-/// one.
+/// Returns the width of the date in a line's prefix: all text before the level or the `[thread]`.
+/// Dates have a fixed width, so a greater width suggests that a torn line precedes the date.
 fn date_width(prefix: &str) -> usize {
     let starts = LEVELS.iter().chain(&["["]).filter_map(|it| prefix.find(it));
     starts.min().unwrap_or(0)
@@ -112,6 +117,7 @@ fn count_levels(text: &str) -> usize {
 
 pub(super) struct LogReader<R> {
     lines: LineReader<R>,
+    /// True if fractions and numbers beyond 64 bits stay numbers. Otherwise they become texts.
     keeps_numbers: bool,
     remarks: Remarks,
     /// True if the last entry may continue on the next line, as an exception does.
@@ -183,6 +189,8 @@ impl<R: BufRead> LogReader<R> {
         Ok(None)
     }
 
+    /// Parses the operation that begins at the offset `at` of the current line. Clear damage is an
+    /// error, and possible damage gets a remark.
     fn read_operation(&mut self, at: usize) -> ParseResult<RawRow> {
         let (line, place) = (self.lines.text()?, self.lines.place(at + 1));
         // Two levels or two operations mean that lines ran together.
@@ -217,16 +225,17 @@ impl<R: BufRead> LogReader<R> {
 
 impl<R: BufRead> RecordReader for LogReader<R> {
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
-        let is_first = names.is_empty();
-        if is_first {
+        let is_first_row = names.is_empty();
+        if is_first_row {
             names.extend(COLUMNS.map(str::to_owned));
         }
 
-        let mut is_empty = true;
+        let mut has_lines = false;
         while self.lines.next()? {
-            is_empty = false;
+            has_lines = true;
             match self.read_line() {
                 Ok(None) => {}
+                // The file ends in the middle of this line, so report it as truncated.
                 Err(ParseError::At(_, expected)) if self.lines.is_unfinished() => {
                     let (line, bytes) = (self.lines.number, self.lines.line.len());
                     return Err(ParseError::Unfinished(Truncated { line, bytes }, expected));
@@ -235,8 +244,9 @@ impl<R: BufRead> RecordReader for LogReader<R> {
             }
         }
 
-        // A test that breaks off before its first operation leaves an empty `history.txt`.
-        if is_first && !is_empty {
+        // A file with lines but no operation is an error. An empty file is not, because a test that
+        // breaks off before its first operation leaves an empty `history.txt`.
+        if is_first_row && has_lines {
             return Err(Position::of_line(1).expected(EXAMPLE));
         }
         Ok(None)
@@ -258,6 +268,8 @@ const ERROR: usize = 4;
 /// Clojure prints an exception with this tag, and over several lines.
 const ERROR_TAG: &str = "#error {";
 
+/// Parses the process, the type, the operation and, if there is one, the value. `has_exception` is
+/// true if the line has an `ERROR_TAG`.
 fn parse_row(
     edn: &mut EdnReader<std::io::Empty>,
     place: Position,
@@ -286,7 +298,8 @@ fn parse_row(
         && process.value.as_text() != Some("nemesis")
         && (last.value.as_text().is_some() || last.invalid.is_some())
     {
-        // The last column is the error, and not the value.
+        // A keyword such as `:timed-out`, a string or an invalid value is the reason for the
+        // outcome. Anything else, such as `[1 2]`, repeats the operation's value.
         last.name = ERROR;
     }
     Ok(RawRow { place, fields })

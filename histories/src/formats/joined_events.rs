@@ -6,8 +6,12 @@
 //!
 //! Suppose that a write in one file ends at 5, and a read in another begins at 5. If the end came
 //! first, the read would have to see the write, which may be a false violation. So within a tick,
-//! starts go before ends, and the calls overlap. Where the files' own orders prevent that, a
-//! violation becomes unknown.
+//! starts go before ends, and the calls overlap. That is not always possible. If two files both
+//! have `end, start` in a tick, one of the ends must precede the other file's start. Such an order
+//! is *invented*, so a violation in that history gives the verdict unknown.
+//!
+//! Files may also use the same process number. In a rotated log, that is one process, but in the
+//! files of two clients it is two. `Processes::number_for` decides between these cases.
 
 use std::path::PathBuf;
 
@@ -16,8 +20,8 @@ use rustc_hash::FxHashMap;
 use crate::origin::Source;
 use crate::{Event, History, HistoryError, Kind, Process, Question};
 
-/// An event with its place among those of all files.
-struct Placed {
+/// An event, with the keys by which it is sorted among those of all files.
+struct SortableEvent {
     time: u64,
     /// The number of completions in the event's tick and file, up to and including itself. The
     /// events `start, end, start, end` have the ranks 0, 1, 1, 2. A stable sort by rank keeps each
@@ -53,6 +57,7 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
         ..Processes::default()
     };
 
+    // Lines are numbered through all files. `joined.files` maps such a number back to its file.
     let (mut all, mut lines_before) = (Vec::new(), 0);
     for (file, (path, part)) in paths.iter().zip(parts).enumerate() {
         if part.header != joined.header {
@@ -89,7 +94,7 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
             }
             last_line = source.line as usize;
             let source = Source::of_line(lines_before + last_line);
-            all.push(Placed {
+            all.push(SortableEvent {
                 time,
                 rank,
                 file,
@@ -104,9 +109,10 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
     if has_invented_order(&all) {
         let topic =
             "the order of events that have the same time in different files; record finer times";
-        // Invented order can only cause a false violation.
-        let is_valid = false;
-        joined.ask(Question::without_answers(topic, is_valid));
+        // A `Question` is a doubt about how the files were read. Invented order only adds
+        // constraints, so it casts doubt on a violation, but not on a valid verdict.
+        let doubts_valid_verdict = false;
+        joined.ask(Question::without_answers(topic, doubts_valid_verdict));
     }
     for (placed, index) in all.into_iter().zip(0..) {
         joined.push(
@@ -120,7 +126,7 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
     Ok(joined)
 }
 
-fn put_in_order(all: &mut [Placed]) {
+fn put_in_order(all: &mut [SortableEvent]) {
     all.sort_by_key(|it| it.time);
     for tick in all.chunk_by_mut(|one, other| one.time == other.time) {
         // Sorting by rank interleaves the files. That would mix up the events of a process that
@@ -131,7 +137,7 @@ fn put_in_order(all: &mut [Placed]) {
     }
 }
 
-fn has_process_in_several_files(tick: &[Placed]) -> bool {
+fn has_process_in_several_files(tick: &[SortableEvent]) -> bool {
     let mut first_files = FxHashMap::default();
     let mut clients = tick
         .iter()
@@ -143,7 +149,7 @@ fn has_process_in_several_files(tick: &[Placed]) -> bool {
 }
 
 /// Returns true if a call begins after a call of another file has ended in the same tick.
-fn has_invented_order(all: &[Placed]) -> bool {
+fn has_invented_order(all: &[SortableEvent]) -> bool {
     all.chunk_by(|one, other| one.time == other.time)
         .any(|tick| {
             let mut files_with_end = Vec::new();
@@ -167,21 +173,25 @@ fn number_of(process: Process) -> Option<u64> {
 }
 
 impl Processes {
-    /// Returns the number of a file's process in the joined history. A process of an earlier file
-    /// continues if this event can be its next one. Otherwise the process gets a new number.
+    /// Returns the number of a file's process in the joined history, given its next event. The
+    /// process's first event in the file decides. If an earlier file has the same number, and this
+    /// event could follow that process's last event, they are one process. If it could not, this
+    /// process gets an unused number.
     fn number_for(&mut self, number_in_file: u64, time: u64, kind: Kind) -> u64 {
         let number = *self.of_file.entry(number_in_file).or_insert_with(|| {
-            let goes_on = self
-                .latest
-                .get(&number_in_file)
-                .is_none_or(|&(latest, last_kind)| {
-                    let is_open = last_kind == Kind::Invoke;
-                    // The event must not be earlier, and the process must not have ended with an
-                    // unknown outcome. A completion must follow an open call, and an invocation
-                    // must not.
-                    latest <= time && last_kind != Kind::Info && is_open == (kind != Kind::Invoke)
-                });
-            if goes_on {
+            let keeps_number =
+                self.latest
+                    .get(&number_in_file)
+                    .is_none_or(|&(latest, last_kind)| {
+                        let is_open = last_kind == Kind::Invoke;
+                        // The event must not be earlier, and the process must not have ended with
+                        // an unknown outcome. A completion must follow an open call, and an
+                        // invocation must not.
+                        latest <= time
+                            && last_kind != Kind::Info
+                            && is_open == (kind != Kind::Invoke)
+                    });
+            if keeps_number {
                 return number_in_file;
             }
             let next = self.unused.saturating_add(1);

@@ -14,12 +14,22 @@
 //! that begins with an operation.
 //!
 //! Operations are recognised by the *roles* of their fields (`Field`): the meanings that their
-//! names usually have.
+//! names usually have. Both `f` and `op` have the role `Op`, for example.
+//!
+//! The methods form three layers, from the outside in:
+//!
+//! | methods | job |
+//! |---|---|
+//! | `read_row`, `enter_next_element`, `leave_wrapper`, `skip_prose` | move from record to record, and keep `container` up to date |
+//! | `read_record`, `read_row_or_wrapper`, `read_array_or_enter_list` | read one record, or find that it is a wrapper |
+//! | `next_value`, and the other `read_…` methods | parse plain JSON values |
+//!
+//! The parameter `names` lists all names of fields so far. A row refers to them by their indices.
 
 use std::collections::BTreeMap;
 use std::io::Read;
 
-use self::JsonContainer::{ArrayStart, Ended, InArray, InField, Standalone, Unknown};
+use self::JsonContainer::{ArrayStart, Ended, InArray, InWrapper, Standalone, Unknown};
 use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
 use super::fields::has_role;
 use super::remarks::{Remark, Remarks};
@@ -31,14 +41,16 @@ use crate::{Value, synonyms};
 
 pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
+    /// The bytes of the latest string, name, number or line. The buffer is reused.
     token: Vec<u8>,
     /// The number of arrays and objects that are open within the current field's value. It is
     /// limited, to protect the stack.
-    depth: usize,
-    /// The first number in the current field that has probably lost digits, with its position. It
-    /// moves into the field, and is an error only if that field matters.
+    value_depth: usize,
+    /// The first number in the current field that has probably lost digits, such as `1.78143E+18`,
+    /// with its position. The finished `RawField` takes it along. The import reports it as an error
+    /// only if it uses that field.
     pub(super) invalid: Option<Invalid>,
-    outer: JsonContainer,
+    container: JsonContainer,
     /// The first operation of a nested list, which was read to recognise the list.
     first_operation: Option<(Position, BTreeMap<String, Value>)>,
     /// The current client, if each client has its own list.
@@ -55,13 +67,17 @@ pub(super) struct JsonReader<R> {
 /// The fields that show that an object is an operation, and not a wrapper.
 const OPERATION_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
 
-/// The reader's position in the syntax around the records. The first character selects one of three
-/// paths:
+/// The smallest number with twelve digits. From here on, spreadsheets round a number, and write it
+/// with an exponent.
+const ROUNDED_MIN: f64 = 1e11;
+
+/// The reader's position in the syntax around the records. The layout of the file selects one of
+/// three paths:
 ///
 /// ```text
 /// Unknown -> Standalone
 /// Unknown -> ArrayStart -> InArray -> Ended    and back to ArrayStart for a further array
-/// Unknown -> Standalone -> InField -> Ended    and back to InField for a further client
+/// Unknown -> Standalone -> InWrapper -> Ended  and back to InWrapper for a further client
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonContainer {
@@ -74,7 +90,7 @@ enum JsonContainer {
     /// In an outermost array, after its first element.
     InArray,
     /// In a wrapper's list, this many objects deep.
-    InField(usize),
+    InWrapper(usize),
     /// After the `]`.
     Ended,
 }
@@ -84,9 +100,9 @@ impl<R: Read> JsonReader<R> {
         JsonReader {
             source,
             token: Vec::new(),
-            depth: 0,
+            value_depth: 0,
             invalid: None,
-            outer: Unknown,
+            container: Unknown,
             first_operation: None,
             client: None,
             keeps_numbers: false,
@@ -115,12 +131,13 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an object as a row. `object_depth` is 1 for a record, and grows with each nested
-    /// object that may be a wrapper.
+    /// Reads an object as a row. `object_depth` is 1 for an outermost object. A list may lie
+    /// deeper, as in `{"test":{"ops":[…]}}`, so this also reads the nested objects of a possible
+    /// wrapper, each with a depth of one more.
     ///
     /// With `may_wrap_list`, the object may turn out to be a wrapper. The result is then `None`.
     /// The reader has stopped inside the list, and has kept its first element in `first_operation`.
-    fn scan_object(
+    fn read_row_or_wrapper(
         &mut self,
         names: &mut Vec<String>,
         object_depth: usize,
@@ -139,11 +156,12 @@ impl<R: Read> JsonReader<R> {
             may_wrap_list &= !role.is_some_and(|it| OPERATION_FIELDS.contains(&it));
             let value = match next {
                 Some(b'[') if may_wrap_list => {
-                    self.scan_array(&names[name], has_start, object_depth)?
+                    self.read_array_or_enter_list(&names[name], has_start, object_depth)?
                 }
                 Some(b'{') if may_wrap_list => {
                     let mut names = Vec::new();
-                    let inner = self.scan_object(&mut names, object_depth + 1, may_wrap_list)?;
+                    let inner =
+                        self.read_row_or_wrapper(&mut names, object_depth + 1, may_wrap_list)?;
                     inner.map(|row| row.into_value(&names))
                 }
                 _ => Some(self.next_value()?),
@@ -181,49 +199,52 @@ impl<R: Read> JsonReader<R> {
     /// Reads the array in the field `name` of a possible wrapper. If it begins with an operation,
     /// stops there, keeps that operation in `first_operation`, and returns `None`. `has_start` is
     /// true if the enclosing object has a start time.
-    fn scan_array(
+    fn read_array_or_enter_list(
         &mut self,
         name: &str,
         has_start: bool,
         object_depth: usize,
     ) -> ParseResult<Option<Value>> {
-        // An object with a start time may be a transaction. Its steps look like operations, but
-        // have no times.
+        // An object with a start time may be a transaction, and this array its reads and writes.
+        // Such steps look like operations, but have no times of their own.
         let is_step =
             |fields: &BTreeMap<String, Value>| has_start && !has_role(fields, &[Start, End, Time]);
 
-        self.enter()?;
+        self.enter_value()?;
         let mut values = Vec::new();
         while let Some(place) = self.next_element(b']', values.is_empty())? {
             match self.next_value()? {
                 Value::Map(fields)
                     if values.is_empty() && is_operation(&fields) && !is_step(&fields) =>
                 {
-                    self.depth -= 1;
+                    self.value_depth -= 1;
                     // Unless the field has a usual name for a list, such as `ops`, it names a
                     // client.
                     self.client = (!synonyms::matches("list", "field", name)).then(|| name.into());
-                    (self.first_operation, self.outer) =
-                        (Some((place, fields)), InField(object_depth));
+                    (self.first_operation, self.container) =
+                        (Some((place, fields)), InWrapper(object_depth));
                     return Ok(None);
                 }
                 value => values.push(value),
             }
         }
-        self.depth -= 1;
+        self.value_depth -= 1;
         Ok(Some(Value::List(values)))
     }
 
     /// After a wrapper's list, skips the rest of the objects around it. Stops early in the next
     /// client's list. Refuses any other list of operations, which would otherwise be lost.
-    fn leave_objects(&mut self, object_depth: usize) -> ParseResult<()> {
-        for left in (1..=object_depth).rev() {
+    fn leave_wrapper(&mut self, object_depth: usize) -> ParseResult<()> {
+        for open_objects in (1..=object_depth).rev() {
             while self.next_name(false)?.is_some() {
                 let name = String::from_utf8_lossy(&self.token).into_owned();
                 let (next, place) = (self.skip_blanks()?, self.source.place());
                 if self.client.is_some() && next == Some(b'[') {
                     let has_start = false;
-                    let Some(list) = self.scan_array(&name, has_start, left)? else {
+                    let Some(list) =
+                        self.read_array_or_enter_list(&name, has_start, open_objects)?
+                    else {
+                        // The reader has entered the next client's list.
                         return Ok(());
                     };
                     if has_operations(&list) {
@@ -237,6 +258,7 @@ impl<R: Read> JsonReader<R> {
                 }
             }
         }
+        // A rounded number in the skipped fields does not matter.
         self.invalid = None;
         Ok(())
     }
@@ -251,7 +273,7 @@ impl<R: Read> JsonReader<R> {
             }
             Some(b'[') => self.read_array(),
             Some(b'{') => self.read_object(),
-            // The fast path, for a plain whole number.
+            // The fast path, for a few digits that no further part of a number follows.
             Some(_) if let Some(number) = self.source.read_digits(is_number_byte) => {
                 Ok(Value::Int(number))
             }
@@ -302,15 +324,15 @@ impl<R: Read> JsonReader<R> {
         };
 
         // Some languages write whole numbers as `1.0`, and spreadsheets as `1.00E+00`. The second
-        // form is exact only below twelve digits, because spreadsheets round from there on. Its
-        // text must also be short, or the float may have dropped a tiny fraction.
-        let is_exact = float.abs() < 1e11 && float.fract() == 0.0 && number.len() < 16;
+        // form is exact only below `ROUNDED_MIN`. Its text must also be short, because an `f64`
+        // holds only 15 digits, and may have dropped a tiny fraction.
+        let is_exact = float.abs() < ROUNDED_MIN && float.fract() == 0.0 && number.len() < 16;
         let whole = number.strip_suffix(".0").and_then(|it| it.parse().ok());
         if let Some(whole) = whole.or(is_exact.then_some(float as i64)) {
             return Ok(Value::Int(whole));
         }
         // A large number with an exponent has probably lost digits.
-        if self.invalid.is_none() && number.contains(['e', 'E']) && float.abs() >= 1e11 {
+        if self.invalid.is_none() && number.contains(['e', 'E']) && float.abs() >= ROUNDED_MIN {
             let expected = format!("a whole number of 64 bits, found {number}");
             self.invalid = Some(Box::new((place, expected)));
         }
@@ -330,8 +352,8 @@ impl<R: Read> JsonReader<R> {
             if !source.eat(b'\\')? {
                 return Err(source.expected("the end of a string"));
             }
-            // Unlike EDN, JSON can escape a slash. An error lists the escapes with a space after
-            // each, and this text goes into that list.
+            // `read_escape` also serves EDN, which cannot escape a slash. Its error message lists
+            // the valid escapes and includes this text as it is, hence the space.
             let extra_escapes = "/ ";
             let escaped = source.read_escape(extra_escapes)?;
             bytes.extend(escaped.encode_utf8(&mut [0; 4]).bytes());
@@ -339,13 +361,14 @@ impl<R: Read> JsonReader<R> {
     }
 
     /// Skips the `[` or `{` of a value.
-    fn enter(&mut self) -> ParseResult<()> {
+    fn enter_value(&mut self) -> ParseResult<()> {
         self.source.advance();
-        self.depth += 1;
-        self.source.check_depth(self.depth)
+        self.value_depth += 1;
+        self.source.check_depth(self.value_depth)
     }
 
-    /// Returns the position of the next element, or skips `end` and returns `None`.
+    /// Moves past the comma to the next element of an array or object, and returns its position. If
+    /// the closing bracket `end` comes instead, skips that and returns `None`.
     #[inline(always)]
     fn next_element(&mut self, end: u8, is_first: bool) -> ParseResult<Option<Position>> {
         let next = self.skip_blanks()?;
@@ -371,18 +394,18 @@ impl<R: Read> JsonReader<R> {
     }
 
     fn read_array(&mut self) -> ParseResult<Value> {
-        self.enter()?;
+        self.enter_value()?;
         // Most lists are the values of a cas, or a step of a transaction.
         let mut values = Vec::with_capacity(3);
         while self.next_element(b']', values.is_empty())?.is_some() {
             values.push(self.next_value()?);
         }
-        self.depth -= 1;
+        self.value_depth -= 1;
         Ok(Value::List(values))
     }
 
     fn read_object(&mut self) -> ParseResult<Value> {
-        self.enter()?;
+        self.enter_value()?;
         let mut map = BTreeMap::new();
         while let Some(place) = self.next_name(map.is_empty())? {
             let name = utf8(&self.token, place)?.to_owned();
@@ -392,12 +415,12 @@ impl<R: Read> JsonReader<R> {
             }
             map.insert(name, value);
         }
-        self.depth -= 1;
+        self.value_depth -= 1;
         Ok(Value::Map(map))
     }
 
     /// Takes the operation in `first_operation`, as a row.
-    fn take_first(&mut self, names: &mut Vec<String>) -> Option<RawRow> {
+    fn take_first_operation(&mut self, names: &mut Vec<String>) -> Option<RawRow> {
         let (place, fields) = self.first_operation.take()?;
         let (mut row, invalid) = (RawRow::new(place, fields, names), self.invalid.take());
         for field in &mut row.fields {
@@ -408,7 +431,7 @@ impl<R: Read> JsonReader<R> {
         Some(row)
     }
 
-    /// Reads an object as a row. Returns `None` if it is a wrapper, as `scan_object` does.
+    /// Reads an object as a row. Returns `None` if it is a wrapper, as `read_row_or_wrapper` does.
     fn read_record(
         &mut self,
         names: &mut Vec<String>,
@@ -419,8 +442,11 @@ impl<R: Read> JsonReader<R> {
         // `blame_record` moves the error back to the record's own line. It also recognises a
         // cut-off last line, which is forgiven only outside an array.
         let row = self
-            .scan_object(names, 1, may_wrap_list)
-            .map_err(|error| self.source.blame_record(error, self.outer == Standalone))?;
+            .read_row_or_wrapper(names, 1, may_wrap_list)
+            .map_err(|error| {
+                self.source
+                    .blame_record(error, self.container == Standalone)
+            })?;
         if let Some(row) = &row {
             refuse_repeated_field(row, names)?;
         }
@@ -436,44 +462,44 @@ impl<R: Read> JsonReader<R> {
             (self.source).take_while(&mut self.token, TEXT_MAX, "a line", |byte| byte != b'\n')?;
             // Prose has a line of its own. Text right after a record is a sign of damage.
             if place.line == self.last_line || !is_prose(&self.token) {
-                return Err(place.expected(EXAMPLE));
+                return Err(place.expected(EXPECTED_RECORD));
             }
             self.remarks.add(Remark::NoOperation, place.line);
         }
         Ok(())
     }
 
-    /// Goes to the next element of the array, or of one that follows it. If there is none, `outer`
-    /// becomes `Ended`.
+    /// Goes to the next element of the array, or of one that follows it. If there is none,
+    /// `container` becomes `Ended`.
     fn enter_next_element(&mut self) -> ParseResult<()> {
         loop {
-            let outer = self.outer;
-            if self.next_element(b']', outer == ArrayStart)?.is_some() {
-                if outer == ArrayStart {
-                    self.outer = InArray;
+            let container = self.container;
+            if self.next_element(b']', container == ArrayStart)?.is_some() {
+                if container == ArrayStart {
+                    self.container = InArray;
                 }
                 return Ok(());
             }
 
             // This array has ended.
-            self.outer = Ended;
-            if let InField(object_depth) = outer {
-                return self.leave_objects(object_depth);
+            self.container = Ended;
+            if let InWrapper(object_depth) = container {
+                return self.leave_wrapper(object_depth);
             }
             self.skip_blanks()?;
             if !self.source.eat(b'[')? {
                 return Ok(());
             }
-            self.outer = ArrayStart;
+            self.container = ArrayStart;
         }
     }
 
-    /// Reads the next record. Here, `None` means the end of the file.
+    /// Reads the next record, in any layout. Returns `None` at the end of the file.
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
         // The first object may be an operation, or a wrapper around a list of them.
-        if self.outer == Unknown {
+        if self.container == Unknown {
             let next = self.skip_blanks()?;
-            self.outer = if self.source.eat(b'[')? {
+            self.container = if self.source.eat(b'[')? {
                 ArrayStart
             } else {
                 Standalone
@@ -483,29 +509,33 @@ impl<R: Read> JsonReader<R> {
                 return Ok(self.read_record(names, may_wrap_list)?.or_else(|| {
                     // The fields around the list are not those of operations.
                     names.clear();
-                    self.take_first(names)
+                    self.take_first_operation(names)
                 }));
             }
         }
 
         // Move to the start of the next record.
-        match self.outer {
+        match self.container {
             Standalone => self.skip_prose()?,
             Ended => {}
             _ => self.enter_next_element()?,
         }
 
+        let (first_of_list, next) = (self.take_first_operation(names), self.skip_blanks()?);
+        // The move has entered another client's list, and has already read its first record.
+        if first_of_list.is_some() {
+            return Ok(first_of_list);
+        }
+
         // Only the first object of a file can be a wrapper.
         let may_wrap_list = false;
-        match (self.take_first(names), self.outer, self.skip_blanks()?) {
-            // The move has entered another client's list, and has already read its first record.
-            (Some(row), ..) => Ok(Some(row)),
-            (_, Standalone | Ended, None) => Ok(None),
-            (_, Ended, _) => Err(self
+        match (self.container, next) {
+            (Standalone | Ended, None) => Ok(None),
+            (Ended, _) => Err(self
                 .source
                 .expected("nothing after the array of operations")),
-            (.., Some(b'{')) => self.read_record(names, may_wrap_list),
-            _ => Err(self.source.expected(EXAMPLE)),
+            (_, Some(b'{')) => self.read_record(names, may_wrap_list),
+            _ => Err(self.source.expected(EXPECTED_RECORD)),
         }
     }
 }
@@ -513,6 +543,7 @@ impl<R: Read> JsonReader<R> {
 impl<R: Read> RecordReader for JsonReader<R> {
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
         let mut row = self.read_row(names)?;
+        // If the list belongs to one client, add its name to the row as a field.
         if let (Some(row), Some(client)) = (&mut row, &self.client) {
             let client = RawRow::new(row.place, [("client", client.as_str().into())], names);
             row.fields.extend(client.fields);
@@ -525,10 +556,12 @@ impl<R: Read> RecordReader for JsonReader<R> {
     }
 }
 
-const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
+const EXPECTED_RECORD: &str =
+    r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
-/// Returns true if a line is prose. A line that may hold a record, or a fragment of one after a
-/// crash, is not.
+/// Returns true if a line is prose, which can be skipped. Skipping must not lose an operation, so
+/// these are not prose: a line that may hold a record, the tail of a record, and the zero bytes
+/// that a crash leaves.
 fn is_prose(line: &[u8]) -> bool {
     let Ok(line) = str::from_utf8(line) else {
         return false;

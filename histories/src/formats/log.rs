@@ -2,7 +2,10 @@
 //!
 //! A log can be read repeatedly, with different [`Meanings`](crate::Meanings) each time. If
 //! something in it is unclear, such as the meaning of a field, the reader raises a *question* with
-//! possible answers. So those answers can be tried one by one.
+//! possible answers. The caller can then read the log once with each answer.
+//!
+//! There are three ways to read it: `read` returns the whole history, `pack` a compact form of it,
+//! and `survey` only the facts from its beginning. Each uses an `OpenFiles` of its own.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
@@ -24,9 +27,9 @@ use crate::origin::FileLines;
 use crate::question::Question;
 use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions};
 
-/// The maximum number of questions that a survey answers by itself. A *survey* reads the beginning
-/// of a file, to learn who wrote it and when. A record can leave open its times, its operation and
-/// its outcome. The limit stops an answer that settles nothing from looping forever.
+/// The maximum number of questions that `Log::survey` answers by itself. A file usually raises only
+/// a few, about its times, operations and outcomes. The limit ends the loop if an answer does not
+/// settle its question.
 const SURVEY_QUESTIONS_MAX: usize = 8;
 
 /// The files of one history.
@@ -38,8 +41,7 @@ pub struct Log {
     pipe: Option<Arc<Mutex<Pipe>>>,
 }
 
-/// The reason why a [`Log`] was not read. There is no third case: an answer would help, or none
-/// would.
+/// The reason why a [`Log`] was not read. Either an answer from the user would help, or none would.
 #[derive(Debug)]
 pub enum ReadError {
     /// No answer would help.
@@ -51,7 +53,9 @@ pub enum ReadError {
 /// A pipe, with a copy of the text read so far, because a pipe can be read only once.
 struct Pipe {
     kept: Vec<u8>,
+    /// The text that has not been read yet.
     rest: ByteStream,
+    /// False if the pipe will be read only once, so that `kept` can stay empty.
     is_kept: bool,
 }
 
@@ -141,6 +145,7 @@ impl Log {
         Ok(history)
     }
 
+    /// Reads several files in Tribunal's own format, each as a history, and merges their events.
     fn read_own_files(&self, options: &ReadOptions) -> Result<History, ReadError> {
         let files = OpenFiles::new(self, options.clone());
         let mut parts = Vec::new();
@@ -226,7 +231,7 @@ impl Log {
         let words = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
         match files.open(&words) {
-            Ok(Contents::Records(notation)) => Survey::of(notation, words, records_max),
+            Ok(Contents::Records(records)) => Survey::of(records, words, records_max),
             _ => Ok(None),
         }
     }
@@ -236,9 +241,14 @@ impl Log {
 struct OpenFiles<'a> {
     log: &'a Log,
     options: ReadOptions,
+    /// The start of the time limit, which all files share.
     begun: Instant,
+    /// The notes on the encoding of each file.
     decodings: Vec<Decoding>,
+    /// The parser sees several files as one text, and numbers its lines throughout. This has the
+    /// number of lines before each file.
     lines: RefCell<FileLines>,
+    /// The size of the text read so far, from which the memory of the history is estimated.
     bytes: Cell<usize>,
 }
 
@@ -254,6 +264,8 @@ impl<'a> OpenFiles<'a> {
         }
     }
 
+    /// Opens the log. Several files become one sequence of records, and are opened as it reaches
+    /// them.
     fn open(&self, words: &Vocabulary) -> ParseResult<Contents<'_>> {
         if self.log.paths.len() == 1 {
             return self.open_file(0, words);
@@ -263,7 +275,7 @@ impl<'a> OpenFiles<'a> {
         let words = Vocabulary::new((*words.meanings).clone());
         let open = move |number| {
             match self.open_file(number, &words)? {
-            Contents::Records(notation) => Ok(notation),
+            Contents::Records(records) => Ok(records),
             _ => Err(Position::of_line(1).expected(
                 "only logs in JSON, CSV or EDN, or only files in Tribunal's own format, to read them together",
             )),
@@ -294,6 +306,7 @@ impl<'a> OpenFiles<'a> {
     /// Converts a parser's error into one that names the right file and its own line number.
     fn locate(&self, mut error: ParseError) -> ReadError {
         let lines = self.lines.borrow();
+        // An I/O error has no line. It comes from the file that was opened last.
         let (path, line) = lines.locate(error.line().unwrap_or(usize::MAX));
         let path = path.unwrap_or(&self.log.paths[0]);
         if let ParseError::At(place, _) | ParseError::Ambiguous(place, ..) = &mut error {
@@ -309,6 +322,7 @@ impl<'a> OpenFiles<'a> {
         }
     }
 
+    /// Adds the notes and warnings of all files to the history.
     fn finish(&self, history: &mut History) {
         for (number, path) in self.log.paths.iter().enumerate() {
             let known = history.warnings.len();

@@ -10,6 +10,13 @@
 //! A response is *replayed* if the server recognised a retry, and repeated its earlier result
 //! without executing the request again. Some logs mark that, with a field such as
 //! `"replayed":true`.
+//!
+//! For example, these whole calls of one client become one write, from 1 to 9, that succeeded:
+//!
+//! ```text
+//! id 7   write x=1   from 1 to 5   timeout
+//! id 7   write x=1   from 6 to 9   ok
+//! ```
 
 use std::collections::HashMap;
 
@@ -48,12 +55,12 @@ fn ends_txn(record: &OpRecord) -> bool {
 pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<String>> {
     // Each client may number its own transactions, so the client is part of the id.
     let id = |record: &OpRecord| Some((record.client, record.extras().transaction.clone()?));
-    let mut ids: HashMap<_, usize> = HashMap::new();
-    let known = records.iter().filter_map(id);
-    known.for_each(|id| *ids.entry(id).or_default() += 1);
-    let has_ends = records.iter().any(ends_txn);
+    let mut records_by_id: HashMap<_, usize> = HashMap::new();
+    let ids = records.iter().filter_map(id);
+    ids.for_each(|id| *records_by_id.entry(id).or_default() += 1);
+    let logs_commits = records.iter().any(ends_txn);
     // Ids that never repeat are those of single operations.
-    if !has_ends && ids.values().all(|count| *count == 1) {
+    if !logs_commits && records_by_id.values().all(|count| *count == 1) {
         return Ok(None);
     }
 
@@ -66,13 +73,16 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     let mut transactions: Vec<Vec<OpRecord>> = Vec::new();
     for record in all {
         let (id, action, client) = (id(&record), txn_action(&record), record.client);
+        // The transaction that the record belongs to, or `None` if it begins a new one.
         let known = match &id {
             Some(id) => by_id.get(id).copied(),
             None if action == TxnAction::Begin => None,
             None => open.get(&client).copied(),
         };
         let at = known.unwrap_or(transactions.len());
-        transactions.extend(known.is_none().then(Vec::new));
+        if known.is_none() {
+            transactions.push(Vec::new());
+        }
         transactions[at].push(record);
         match (id, action) {
             (Some(id), _) => drop(by_id.insert(id, at)),
@@ -84,14 +94,14 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     let count = transactions.len();
     let note = format!("the records were combined into {count} transactions");
     for steps in transactions {
-        records.push(merge_txn(steps, has_ends)?);
+        records.push(merge_txn(steps, logs_commits)?);
     }
     Ok(Some(note))
 }
 
-/// Builds one `txn` record from its steps, each of which becomes a micro-operation such as `["r",
-/// key, value]`. `has_ends` is true if the file records commits or rollbacks.
-fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
+/// Builds one `txn` record from its steps, each of which becomes a micro-operation such as
+/// `["r", key, value]`. `logs_commits` is true if the file records commits or rollbacks.
+fn merge_txn(steps: Vec<OpRecord>, logs_commits: bool) -> ParseResult<OpRecord> {
     let mut micro_ops = Vec::new();
     for step in &steps {
         // A failed step had no effect, whatever the outcome of the transaction.
@@ -110,23 +120,27 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
         let value = value.clone().unwrap_or_default();
         micro_ops.push(Value::List(vec![name.into(), key.clone(), value]));
     }
-    let end = steps.iter().find(|it| ends_txn(it));
-    let kind = match (end, &*steps) {
-        (Some(end), _) if txn_action(end) == TxnAction::Rollback => Some(Kind::Fail),
-        (Some(end), _) => end.kind,
-        // Several steps without a commit have an unknown outcome, if the file records commits. A
-        // single step commits by itself.
-        (None, [_, _, ..]) if has_ends => Some(Kind::Info),
+
+    // The commit or rollback decides the outcome, if there is one.
+    let closing = steps.iter().find(|it| ends_txn(it));
+    let kind = match (closing, &*steps) {
+        (Some(closing), _) if txn_action(closing) == TxnAction::Rollback => Some(Kind::Fail),
+        (Some(commit), _) => commit.kind,
+        // The file records commits, but these steps have none, so their outcome is unknown.
+        (None, [_, _, ..]) if logs_commits => Some(Kind::Info),
+        // A single step commits by itself.
         (None, [one]) => one.kind,
+        // The file records no commits, so a transaction has succeeded if all its steps have.
         (None, all) if all.iter().all(|it| it.kind == Some(Kind::Ok)) => Some(Kind::Ok),
         _ => Some(Kind::Info),
     };
-    let ended = match end {
-        Some(end) => end.end,
+    let end_time = match closing {
+        Some(closing) => closing.end,
         None if steps.iter().any(|it| it.end.is_none()) => None,
         None => steps.iter().filter_map(|it| it.end).max(),
     };
-    let last_part = end.or(steps.last()).map(OpRecord::source);
+
+    let last_part = closing.or(steps.last()).map(OpRecord::source);
     let mut first = steps.into_iter().next().expect("it has a first step");
     // The operation's completion will refer to the line of its last record.
     first.extras_mut().last_part = last_part;
@@ -137,25 +151,26 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
         value: Some(Value::List(micro_ops)),
         part: Whole,
         kind,
-        end: ended,
+        end: end_time,
         ..first
     })
 }
 
 /// Merges a request and its retries into one operation, in a log of whole calls. They come from one
 /// client, share an id, and make the same call. Returns the number of retries, and true if the log
-/// marks replayed responses.
+/// marks replayed responses. Without such marks, the merge only assumes that the server recognises
+/// a repeated id, so `tribunal verify` may ask the user about that.
 pub(super) fn merge_retried_operations(records: &mut Vec<OpRecord>) -> (usize, bool) {
     if records.iter().any(|it| it.extras().request.is_some()) {
         records.sort_by_cached_key(|it| it.begin);
     }
 
     // For each request, the position of the attempt into which retries are merged.
-    let mut first: HashMap<_, usize> = HashMap::new();
+    let mut kept_attempts: HashMap<_, usize> = HashMap::new();
     let mut left_out = vec![false; records.len()];
     let are_replays_marked = records.iter().any(|it| it.extras().replayed.is_some());
-    for place in 0..records.len() {
-        let (before, rest) = records.split_at_mut(place);
+    for position in 0..records.len() {
+        let (before, rest) = records.split_at_mut(position);
         let record = &mut rest[0];
         let is_replayed = record.extras().replayed;
         let id = record.extras().request.clone();
@@ -166,25 +181,26 @@ pub(super) fn merge_retried_operations(records: &mut Vec<OpRecord>) -> (usize, b
         let request = (record.client, id, call);
         // A repeated id is no retry if the log says that the request was executed again. Without
         // such a mark, an update counts as a retry, and a read as another operation.
-        let is_another = match is_replayed {
+        let is_new_operation = match is_replayed {
             Some(is_replayed) => !is_replayed,
             None => is_query(&record.f),
         };
-        let earlier = first.get(&request).filter(|_| !is_another);
+        let earlier = kept_attempts.get(&request).filter(|_| !is_new_operation);
         let Some(&earlier) = earlier else {
-            first.insert(request, place);
+            kept_attempts.insert(request, position);
             continue;
         };
+
         let attempt = &mut before[earlier];
-        left_out[place] = true;
+        left_out[position] = true;
         match (attempt.kind, record.kind) {
             // The earlier attempt succeeded, so the retry adds nothing.
             (Some(Kind::Ok), _) => {}
             // The earlier attempt had no effect, so the retry replaces it.
             (Some(Kind::Fail), _) => {
                 left_out[earlier] = true;
-                left_out[place] = false;
-                first.insert(request, place);
+                left_out[position] = false;
+                kept_attempts.insert(request, position);
             }
             // The earlier outcome was unknown, so the operation lasts until the retry's response.
             (_, Some(Kind::Ok)) => {
@@ -209,7 +225,15 @@ pub(super) fn remove_marked(records: &mut Vec<OpRecord>, marks: Vec<bool>) {
 }
 
 /// Merges a request and its retries into one operation, in a log of invocations and completions.
-/// Only a call whose response is marked as replayed counts as a retry here.
+/// Only a call whose response is marked as replayed counts as a retry here. One invocation and one
+/// completion remain:
+///
+/// | record | if the first attempt succeeded | otherwise |
+/// |---|---|---|
+/// | first invocation | kept | kept |
+/// | first completion | kept | removed |
+/// | the retry's invocation | removed | removed |
+/// | the retry's completion | removed | kept |
 pub(super) fn merge_retried_events(pairs: PairedRecords) -> Vec<OpRecord> {
     let mut records = pairs.records;
     let is_replayed = |it: &OpRecord| it.extras().replayed == Some(true);
@@ -219,24 +243,22 @@ pub(super) fn merge_retried_events(pairs: PairedRecords) -> Vec<OpRecord> {
     let id = |record: &OpRecord| record.extras().request.clone();
     let mut left_out = vec![false; records.len()];
     // By client and id, the position of the first request's completion.
-    let mut ended: HashMap<_, usize> = HashMap::new();
-    for (place, record) in records.iter().enumerate() {
-        let Some(begin) = pairs.begins[place].filter(|_| record.part == End) else {
+    let mut first_completions: HashMap<_, usize> = HashMap::new();
+    for (completion, record) in records.iter().enumerate() {
+        let Some(invocation) = pairs.begins[completion].filter(|_| record.part == End) else {
             continue;
         };
-        let Some(id) = id(record).or_else(|| id(&records[begin])) else {
+        let Some(id) = id(record).or_else(|| id(&records[invocation])) else {
             continue;
         };
         let id = (record.client, id);
-        match ended.get(&id) {
+        match first_completions.get(&id) {
             Some(&first) if is_replayed(record) => {
-                left_out[begin] = true;
+                left_out[invocation] = true;
                 let has_succeeded = records[first].kind == Some(Kind::Ok);
-                // If the first attempt succeeded, drop the retry's completion. Otherwise drop the
-                // first completion, so that the retry's ends the operation.
-                left_out[if has_succeeded { place } else { first }] = true;
+                left_out[if has_succeeded { completion } else { first }] = true;
             }
-            _ => drop(ended.insert(id, place)),
+            _ => drop(first_completions.insert(id, completion)),
         }
     }
     remove_marked(&mut records, left_out);

@@ -34,8 +34,8 @@ pub(super) fn complete_calls(
     history: &mut History,
 ) -> ParseResult<()> {
     let has_only_starts = records.len() > 1 && records.iter().all(|it| it.end.is_none());
-    let missing = records.iter().filter(|it| it.begin.is_none()).count();
-    let fills_in_times = has_only_starts || missing > 0;
+    let without_start = records.iter().filter(|it| it.begin.is_none()).count();
+    let fills_in_times = has_only_starts || without_start > 0;
     // Despite its name, this flag covers missing starts too.
     parsed.decisions.lacks_ends = fills_in_times;
 
@@ -46,17 +46,18 @@ pub(super) fn complete_calls(
         && has_time_going_back(records, |it| it.end.or(it.begin))
         && let Some(name) = parsed.undeclared_client_field()
     {
-        // With threads, the calls only get longer, which cannot make a valid history invalid.
+        // If threads share the name, the calls can only be longer than assumed, and longer calls
+        // allow more orders. So a valid verdict stands either way: ask only after an invalid one.
         let (is_valid, is_open_ended) = (false, false);
         history.ask(order::ask_about_threads(name).limited_to(is_valid, is_open_ended));
     }
 
-    if missing > 0 {
+    if without_start > 0 {
         fill_begins(records);
-        let which = if missing == records.len() {
+        let which = if without_start == records.len() {
             "operations have".to_owned()
         } else {
-            format!("{missing} of {} operations have", records.len())
+            format!("{without_start} of {} operations have", records.len())
         };
         history.add_note(format!(
             "{which} no start: each may have begun as soon as its client was free"
@@ -106,7 +107,10 @@ fn has_time_going_back(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<Ra
     let mut calls = records
         .iter()
         .filter_map(|it| it.client_number().zip(time_of(it)));
-    calls.any(|(client, time)| latest.insert(client, time) > Some(time))
+    calls.any(|(client, time)| {
+        let previous = latest.insert(client, time);
+        previous.is_some_and(|previous| previous > time)
+    })
 }
 
 /// The positions of those calls of a client that have no known order among themselves. Most groups
@@ -187,16 +191,19 @@ pub(super) fn complete_events(
 }
 
 /// Adds an invocation for each completion, as early as possible: right after its client's previous
-/// completion.
+/// completion, or else at the start of the log. With the clients a and b, the completions `a1 b1
+/// a2` become `(a1 (b1 a1) (a2 b1) a2)`, where `(` marks an invocation and `)` a completion.
 fn begin_all(records: &mut Vec<OpRecord>) {
     let ends = std::mem::take(records);
-    // By client, the position at which its next operation may begin.
-    let mut free: HashMap<Option<Process>, usize> = HashMap::new();
+    // By client, the position right after its latest completion.
+    let mut free_from: HashMap<Option<Process>, usize> = HashMap::new();
     // For each completion, the invocations that go right before it.
     let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
-    for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
-        let after = free.insert(end.client, place + 1).unwrap_or(0);
-        begins[after].push(begin_of(end, ends[after.saturating_sub(1)].begin));
+    for (position, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
+        let earliest = free_from.insert(end.client, position + 1).unwrap_or(0);
+        // The invocation gets the time of its client's previous completion, or of the first record.
+        let time = ends[earliest.saturating_sub(1)].begin;
+        begins[earliest].push(begin_of(end, time));
     }
     for (begins, end) in begins.into_iter().zip(ends) {
         records.extend(begins);

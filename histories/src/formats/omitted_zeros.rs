@@ -16,6 +16,10 @@
 //! | a time | the other times start near 0, and the record is among the first |
 //! | a duration | the other durations are whole numbers, and the shortest is 1 or 2 |
 //!
+//! These decisions need all records. So the parser does not fail at a record without times, but
+//! hands its error to `defer`, and the record to `add_untimed`. After the last record,
+//! `confirm_times`, `fill_clients` and `fill_durations` decide.
+//!
 //! A call without a duration may also have never ended. If nothing else shows that it ended, the
 //! history gets a question: `tribunal verify` tries both meanings, and asks the user if the
 //! verdicts differ.
@@ -120,6 +124,7 @@ impl OmittedZeros {
                 return Err(error);
             }
         }
+        // An explicit 0 would show that the log does not omit its zeros.
         match earliest {
             Some(time) if (1..=FIRST_TIME_MAX * UNIT).contains(&time) => Ok(()),
             _ => Err(error),
@@ -169,10 +174,12 @@ impl OmittedZeros {
         let fields = Arc::clone(&shortest.fields);
         let mut lacking = Vec::from_iter(records.iter_mut().filter(|it| lacks_duration(it, words)));
         self.are_suspected |= !lacking.is_empty();
-        // Return if no call lacks a duration.
-        lacking.first()?;
+        if lacking.is_empty() {
+            return None;
+        }
 
-        // If some have surely ended, the others probably have too.
+        // If some have surely ended, the others probably have too. `Ok` stands for "took no time",
+        // and `Info` for "never ended".
         let has_ended = Vec::from_iter(lacking.iter().map(|it| has_surely_ended(it, words)));
         let assumed = if has_ended.contains(&true) {
             Kind::Ok
@@ -191,13 +198,13 @@ impl OmittedZeros {
             let answers = [assumed, other].map(|it| Choice::Outcome(word.clone(), it));
             // A call that never ends allows more orders than a call that took no time. So assuming
             // `info` can only hide a violation, and assuming `ok` can only invent one.
-            let (is_valid, is_open_ended) = (assumed == Kind::Info, false);
-            Question::new(topic, answers).limited_to(is_valid, is_open_ended)
+            let (doubts_valid_verdict, is_open_ended) = (assumed == Kind::Info, false);
+            Question::new(topic, answers).limited_to(doubts_valid_verdict, is_open_ended)
         });
 
         let zero = RawDuration::new(&Value::Int(0), fields);
-        for (record, has_ended) in lacking.iter_mut().zip(has_ended) {
-            if has_ended || declared.unwrap_or(assumed) == Kind::Ok {
+        for (record, is_certain) in lacking.iter_mut().zip(has_ended) {
+            if is_certain || declared.unwrap_or(assumed) == Kind::Ok {
                 record.extras_mut().duration.clone_from(&zero);
             } else if let Some(outcome) = declared {
                 record.kind = Some(outcome);

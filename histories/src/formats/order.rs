@@ -31,6 +31,12 @@
 //! `tribunal verify` begins with a guess, and tries other choices if it finds a violation. The
 //! checker of linearizability can also recover the proved order from a guessed one, by the times
 //! and the processes of its events.
+//!
+//! The import calls three functions of this file, in this order:
+//!
+//! 1. `note_coarseness` warns if the clock is too coarse to order the calls.
+//! 2. `order_calls` decides which turns to keep, and gives each call its process.
+//! 3. `order_events` returns the sequence of events.
 
 pub(crate) mod events;
 mod processes;
@@ -107,6 +113,7 @@ pub struct OpenOrder {
 /// The facts about the order of a file, apart from its times.
 #[derive(Default)]
 pub(super) struct Evidence {
+    /// The caller's choice. The default is `Ties::Proved`.
     pub(super) ties: Option<Ties>,
     /// With [`Ties::Proved`], a client that keeps its turns even in tied ticks. This is for a
     /// caller that knows the client. [`Ties::OfClient`] is for one that tries them all.
@@ -130,7 +137,9 @@ pub(super) struct Evidence {
 pub(super) enum Slack {
     #[default]
     None,
+    /// The starts were computed, and may be this much too early.
     OfBegins(u64),
+    /// The ends were computed, and may be this much too late.
     OfEnds(u64),
 }
 
@@ -139,6 +148,8 @@ impl Evidence {
         self.ties.unwrap_or(Ties::Proved)
     }
 
+    /// Returns whether some clients seem to have coarser clocks than others, and the user has not
+    /// declared an order.
     fn has_mixed_resolutions(&self) -> bool {
         !self.coarse_clients.is_empty() && self.declared.is_none()
     }
@@ -160,6 +171,7 @@ impl Evidence {
     }
 }
 
+/// Returns the question whether each name in the field `client_field` is one session.
 pub(super) fn ask_about_threads(client_field: &str) -> Question {
     let topic = "whether each client made its calls one after the other (session), or threads share its \
                  name (none)";
@@ -185,9 +197,11 @@ pub(super) fn order_calls(
     let turns = Turns::find(calls, evidence.slack);
     let tied = turns.tied_clients();
     let question = evidence.question_about_turns(&turns);
-    // `apply` keeps the turns of all untied ticks, and in tied ticks those of the clients that its
-    // closure accepts. `follow_lines` and `interleave` then order the turns within each tied tick.
+    // `apply` keeps all turns in ticks that are not tied. In a tied tick, it keeps those of the
+    // clients for which its closure returns true. If that is all of them, the turns of a tick need
+    // an order: `follow_lines` takes that of the lines, and `interleave` the one with this number.
     match evidence.ties() {
+        // Times may be rounded, so keep no turn, and allow for the rounding.
         Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
         // Threads may share a name, so no turn is proved.
         Ties::Proved if question.is_some() => {}
@@ -252,17 +266,17 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
         };
 
         let first = ordered.len();
-        while let Some((call, place)) = waiting.next_if(|(call, _)| call.begin == time) {
-            ordered.push((place, Kind::Invoke));
+        while let Some((call, index)) = waiting.next_if(|(call, _)| call.begin == time) {
+            ordered.push((index, Kind::Invoke));
             if let Some(end) = call.end {
-                ends.push(Reverse((end, place)));
+                ends.push(Reverse((end, index)));
             }
         }
-        while let Some(&Reverse((end, place))) = ends.peek()
+        while let Some(&Reverse((end, index))) = ends.peek()
             && end <= time
         {
             ends.pop();
-            ordered.push((place, calls[place as usize].outcome));
+            ordered.push((index, calls[index as usize].outcome));
         }
 
         if ordered.len() > first + 1 {
@@ -274,7 +288,7 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
 /// Orders the events of one tick: the starts first, then the turns, and then the ends. That makes
 /// as many calls overlap as the turns allow.
 fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
-    let process_of = |(place, _): &(u32, Kind)| calls[*place as usize].process();
+    let process_of = |(index, _): &(u32, Kind)| calls[*index as usize].process();
     events.sort_unstable_by_key(|event| (process_of(event), *event));
 
     let (mut starts, mut turns, mut ends) = (Vec::new(), Vec::new(), Vec::new());
@@ -298,10 +312,12 @@ fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
     }
 }
 
-/// Warns of a clock that is too coarse to order the calls, as when a test of a few seconds logs
+/// Returns whether the clock is too coarse to order the calls, as when a test of a few seconds logs
 /// whole seconds. The sign is that most calls are short, and have the same start and end as a call
-/// of another client. If the clock orders almost nothing, a valid verdict becomes unknown. Returns
-/// true in both cases.
+/// of another client.
+///
+/// The history then gets a warning. If the clock orders almost nothing, it gets a question instead,
+/// which turns a valid verdict into unknown.
 ///
 /// Sorts the calls by their times and clients.
 pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
@@ -330,27 +346,27 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
         let has_several_clients = first.client.is_none() || first.client != last.client;
         is_short && group.len() > 1 && has_several_clients
     };
-    let unordered: usize = groups.clone().filter(is_due_to_clock).map(<[_]>::len).sum();
+    let merged_by_clock: usize = groups.clone().filter(is_due_to_clock).map(<[_]>::len).sum();
 
-    let ordered = calls
+    let successive = calls
         .windows(2)
         .filter(|both| both[0].end < Some(both[1].begin));
-    let (all, ordered) = (calls.len(), ordered.count());
+    let (all, ordered) = (calls.len(), successive.count());
     let text = format!(
         "the times are so coarse that only {ordered} of {all} operations began after the previous \
          one had ended; finer times may show a violation"
     );
 
-    if all <= 2 || unordered * 2 <= all {
+    if all <= 2 || merged_by_clock * 2 <= all {
         return false;
     }
-    // With at most three distinct spans, a valid verdict would mean nothing.
     if groups.count() > 3 {
         history.warnings.push(text);
     } else {
+        // With at most three distinct spans, a valid verdict would mean nothing.
         let topic = format!("the order of the operations: {text}");
-        let is_valid = true;
-        history.ask(Question::without_answers(topic, is_valid));
+        let doubts_valid_verdict = true;
+        history.ask(Question::without_answers(topic, doubts_valid_verdict));
     }
     true
 }

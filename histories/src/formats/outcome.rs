@@ -1,6 +1,8 @@
 //! Decides the outcome of each operation in an imported log (ok, fail or info), and its response.
-//! This is the last of the import's four passes. The file also holds `Meanings`, the user's flags
-//! for the import.
+//! Such a log has the user's own names for fields and outcomes. Earlier passes of the import have
+//! parsed its lines, found the role of each field, and paired invocations with completions. They
+//! leave *records*, each of which is an invocation (`Begin`), a completion, or a whole operation
+//! (`Whole`).
 //!
 //! Logs state outcomes in many ways:
 //!
@@ -16,9 +18,15 @@
 //! some client wrote is always a value, even if it is `timeout`. So is an object, in a file where
 //! clients write objects.
 //!
-//! The earlier passes have made *records*. Each is an invocation (`Begin`), a completion, or a
-//! whole operation (`Whole`). In the names of this module, an *answer* is the response of the
-//! system under test.
+//! The file has three parts:
+//!
+//! 1. `Meanings` holds the user's flags for the import, such as `--outcome busy=fail`.
+//! 2. `resolve_outcomes` is the pass. It calls `resolve_operation` for each operation.
+//! 3. `PendingAnswer` holds one operation during that call, and reads its status fields.
+//!
+//! In identifiers, an *answer* is the response of the system under test. A `Kind` is an outcome, or
+//! `Invoke`. A *word* is a text of the log that may state an outcome, such as `timeout`.
+//! `parsed.words` looks words up, in the user's `Meanings` and among the usual ones.
 
 mod answer;
 pub(super) mod empty_takes;
@@ -64,8 +72,8 @@ pub(super) const ALL_FIELDS: &str = "*";
 pub struct Meanings {
     /// The outcome of each word, from `--outcome WORD=fail`.
     words: BTreeMap<String, Kind>,
-    /// The outcomes that apply only to some calls, by their [`marks`] in lower case. A mark is the
-    /// `NAME:VALUE` in `--outcome NAME:VALUE=fail`.
+    /// The outcomes that apply only to some calls, by their [`marks`] in lower case. A *mark*
+    /// selects calls: it is the `node:n3` in `--outcome node:n3=info`.
     marks: BTreeMap<String, Kind>,
     /// The meaning of each field, from `--field NAME=WHAT`.
     fields: BTreeMap<String, String>,
@@ -75,13 +83,15 @@ pub struct Meanings {
     pub(super) own_operations: Option<OwnOperations>,
     /// True if fractions and large numbers are numbers, and not texts.
     pub(super) keeps_numbers: bool,
-    /// The way to order calls with equal times. The default is [`Ties::Proved`], which uses only
-    /// the order that the file proves. That may move some calls of a client to another process. A
-    /// lock would then be released by a process that does not hold it, so for locks the default is
-    /// a guess.
+    /// The way to order calls with equal times.
+    ///
+    /// `None` usually means [`Ties::Proved`], which uses only the order that the file proves. To
+    /// let calls overlap, that may move some calls of a client to a new process. A lock could then
+    /// be released by a process that does not hold it. So for locks, `None` means a guessed order.
     pub ties: Option<Ties>,
-    /// With [`Ties::Proved`], a client whose calls are never moved, so that they keep their order.
-    /// For a single client, this adds no order between clients, so it causes no false violation.
+    /// With [`Ties::Proved`], one client whose calls stay on one process, and so keep their order.
+    /// Keeping the order of two clients would also order their calls against each other, which the
+    /// file does not prove. With only one client, no false violation can arise.
     pub favoured_client: Option<String>,
     /// The real order of a log of events; by default, the file shows it.
     pub order: Option<RealOrder>,
@@ -93,7 +103,8 @@ pub struct Meanings {
 }
 
 impl Meanings {
-    /// Applies a choice, unless it is about the check of the history.
+    /// Applies a choice, which is one flag of the user's reply to a question about the file.
+    /// Ignores the choices that concern the check and not the import.
     pub fn choose(&mut self, choice: &Choice) {
         match choice {
             Choice::Field(name, meaning) => drop(self.say_field(name, meaning)),
@@ -110,6 +121,8 @@ impl Meanings {
     /// `OPERATION:WORD` gives it to the calls of that operation that ended with that word, and
     /// `OPERATION:*` to all its calls.
     pub fn say(&mut self, word: &str, outcome: Kind) {
+        // A text with a colon may be a mark, or a plain word such as `error: busy`. Store it as
+        // both.
         if word.contains(':') {
             self.marks.insert(word.to_lowercase(), outcome);
         }
@@ -153,10 +166,11 @@ impl Meanings {
         self.keep_numbers();
     }
 
-    /// The user's word for the meaning of a field.
+    /// Returns the `WHAT` of the user's `--field NAME=WHAT` for this field, such as `value`.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
         let plain = (!self.fields.is_empty()).then(|| normalize(name))?;
-        // `increment.answer` also stands for `incr.answer`.
+        // `OPERATION.answer` names the response of an operation. A flag for `increment.answer` also
+        // applies if the file calls that operation `incr`.
         let by_usual_name = || {
             let usual = canonical_name(
                 &["increment", "decrement", "delete"],
@@ -177,7 +191,8 @@ impl Meanings {
             .map_or_else(|| Field::named(name), Field::declared)
     }
 
-    /// Returns true if the user has said what an ignored field means.
+    /// Returns true if a flag accounts for a field that the import has no use for: `--field`
+    /// ignores it, or a mark names it.
     pub(super) fn explains(&self, name: &str) -> bool {
         let prefix = name.to_lowercase() + ":";
         self.ignores(name)
@@ -190,7 +205,8 @@ impl Meanings {
         self.field(name) == Some("none")
     }
 
-    /// The file's names for the operation `f`.
+    /// Returns the file's names for the operation `f`: all that the user has mapped to `f`. Without
+    /// any, returns `f` itself, unless the user has mapped that name to another operation.
     pub(super) fn words_for<'a>(&'a self, f: &'a str) -> Vec<&'a str> {
         let renamed = self.operations.iter().filter(|(_, name)| *name == f);
         let own = (!self.operations.contains_key(f)).then_some(f);
@@ -209,10 +225,13 @@ type DataByOperation = BTreeMap<String, (Position, bool)>;
 
 /// Decides the outcome and the response of every operation, and notes its decisions in `history`.
 ///
-/// 1. Apply the user's marks, such as `--outcome node:n3=info`.
+/// 1. Apply the user's marks, such as `--outcome node:n3=info`. If the user's model defines the
+///    operations, `own_operations` does the rest.
 /// 2. Learn the conventions of the file from all its records.
 /// 3. Resolve each operation.
-/// 4. Refuse the file if an operation never has its data.
+/// 4. Refuse the file if some operation never has its data, such as writes without any value. The
+///    data is then probably in a field that was not recognised.
+/// 5. Note the conventions that the checkers must know.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
@@ -244,13 +263,14 @@ pub(super) fn resolve_outcomes(
     parsed.style.observe(pairs, &parsed.words.meanings);
     parsed.decisions.answers = parsed.style.rules;
 
-    let mut has_data = DataByOperation::new();
+    let mut data_by_operation = DataByOperation::new();
     for at in 0..pairs.records.len() {
         let record = &pairs.records[at];
         if !record.is_nemesis() && record.part != Begin {
-            resolve_operation(at, pairs, parsed, history, &mut has_data)?;
+            resolve_operation(at, pairs, parsed, history, &mut data_by_operation)?;
         }
     }
+    // A meaning that applied only to the last call must not outlast it.
     parsed.words.of_call = None;
 
     // Look for a clock that was set back. That needs the outcomes, and times that the file itself
@@ -264,14 +284,17 @@ pub(super) fn resolve_outcomes(
         .words
         .meanings
         .apply_marks(pairs, &mut parsed.mark_usage);
-    // If no operation of some name has data, ask which field holds it.
-    let mut has_data: Vec<_> = has_data.into_iter().collect();
-    has_data.sort_by_key(|(_, (place, _))| place.line);
-    for (f, (place, is_given)) in has_data {
+
+    // If no operation of some name has data, `ask_for_value` fails with the question which field
+    // holds it. Begin with the name that comes first in the file.
+    let mut in_file_order: Vec<_> = data_by_operation.into_iter().collect();
+    in_file_order.sort_by_key(|(_, (place, _))| place.line);
+    for (f, (place, is_given)) in in_file_order {
         if !is_given && (signature(&f).arguments > 0 || is_query(&f)) {
             ask_for_value(&pairs.records, &f, place)?;
         }
     }
+
     // If appends returned numbers that are not checked, record the name of their field.
     history.numbers = parsed
         .result
@@ -287,18 +310,22 @@ pub(super) fn resolve_outcomes(
 /// Resolves the operation that the record at position `end_at` completes, and writes the result
 /// into its records.
 ///
-/// This also sets `history.says_nothing` if the file shows an explicit way to say that a read found
-/// nothing. Otherwise `verify` has to ask whether a read of nil was a miss, or has an unknown
-/// result.
+/// 1. Take the name, the argument and the response out of the records.
+/// 2. Decide the outcome from the record's type and its status fields.
+/// 3. Resolve the response, which may still change the outcome.
+/// 4. Write the name, the argument and the response back.
+///
+/// This also sets `history.says_nothing` when it sees an explicit miss. The flag means that the
+/// file has a way to *say* that a read found *nothing*. Without it, `verify` has to ask whether a
+/// read of nil was a miss, or has an unknown result.
 fn resolve_operation(
     end_at: usize,
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
     history: &mut History,
-    has_data: &mut DataByOperation,
+    data_by_operation: &mut DataByOperation,
 ) -> ParseResult<()> {
-    // Take the name, the argument and the response out of the records. A whole operation is its own
-    // invocation.
+    // 1. Take the operation out. A whole operation is its own invocation.
     let begin_at = pairs.begins[end_at];
     let is_whole_record = pairs.records[end_at].part == Whole;
     // A completion need not repeat the name of its operation.
@@ -317,14 +344,13 @@ fn resolve_operation(
     let record = &mut pairs.records[end_at];
     let mut answer = call.take_answer(record);
 
-    // `words` classifies the statuses and the response below. `of_call` tells it of a word that the
-    // user has given a meaning for this call only. In `refusal`, it notes the word that makes the
-    // call fail.
+    // Prepare `parsed.words` for this call. A mark may give a word a meaning in this call only
+    // (`of_call`). If a word makes the call fail, the lookups below note it in `refusal`.
     let marked = record.extras().marked.as_ref();
     parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
     parsed.words.refusal = None;
 
-    // Decide the outcome from the record's type and its status fields.
+    // 2. Decide the outcome.
     let stated = call.stated_outcome(record, answer.as_ref(), parsed)?;
     let mut outcome = match stated {
         Meaning::Outcome(kind) => kind,
@@ -338,17 +364,19 @@ fn resolve_operation(
         // No field says anything, and the default is success.
         _ => Kind::Ok,
     };
+    // A read that did not succeed has no response in any file, so it says nothing about missing
+    // data.
     if outcome == Kind::Ok || !call.is_read {
         let is_given = call.has_data(answer.as_ref());
-        match has_data.get_mut(&call.f) {
-            Some((_, is_known)) => *is_known |= is_given,
-            None => drop(has_data.insert(call.f.clone(), (call.place, is_given))),
+        match data_by_operation.get_mut(&call.f) {
+            Some((_, is_ever_given)) => *is_ever_given |= is_given,
+            None => drop(data_by_operation.insert(call.f.clone(), (call.place, is_given))),
         }
     }
 
-    // Resolve the response, which may still change the outcome. A miss is explicit if the response
-    // is nil, or an object around nil. A missing response shows nothing: a table may have left it
-    // out.
+    // 3. Resolve the response. A miss is explicit if the response is nil, or an object around nil
+    //    such as `{"value":null}`. A response that is absent is no explicit miss, because a table
+    //    may have left it out.
     let is_read_with_field = call.is_read && call.has_response_field;
     history.says_nothing |= is_read_with_field && answer == Some(Value::Null);
     let is_wrapped = is_read_with_field && matches!(answer, Some(Value::Map(_)));
@@ -378,7 +406,7 @@ fn resolve_operation(
         record.extras_mut().ignored.append(&mut style.ignored);
     }
 
-    // Write the result back, as the restated operation if there is one.
+    // 4. Write the result back, as the restated operation if there is one.
     match restated.flatten() {
         Some(Restated {
             f,
@@ -394,8 +422,8 @@ fn resolve_operation(
         None => {
             (record.f, *record.result_mut()) = (call.f, Some(value));
             if let Some(begin_at) = begin_at {
-                // For such a read, `take_answer` has put the completion's `value` into `argument`.
-                // It does not belong in the invocation.
+                // The completion of a read may have a `value` next to its response. `take_answer`
+                // has put that into `argument`, but it does not belong in the invocation.
                 let is_from_completion = is_read_with_field && !is_whole_record;
                 pairs.records[begin_at].value = call.argument.filter(|_| !is_from_completion);
             }
@@ -406,6 +434,7 @@ fn resolve_operation(
 
 /// An operation whose response is being resolved.
 struct PendingAnswer {
+    /// The name of the operation.
     f: String,
     /// True if the operation returns a value that it found.
     is_read: bool,
@@ -420,8 +449,9 @@ struct PendingAnswer {
 }
 
 impl PendingAnswer {
-    /// Takes the response out of a record. A completion with a field for its response is then
-    /// treated like a whole operation.
+    /// Takes the response out of a record. A completion may have a field for the response next to
+    /// its `value`, as in `{"type":"ok","value":7,"result":true}`. It is then treated like a whole
+    /// operation, whose `value` is the argument.
     fn take_answer(&mut self, record: &mut OpRecord) -> Option<Value> {
         if self.has_response_field || record.answer.is_none() {
             return record.result_mut().take();
@@ -449,6 +479,7 @@ impl PendingAnswer {
         let is_ok_final = parsed.is_jepsens || marked.is_some_and(|it| it.has_outcome);
         let words = &mut parsed.words;
         Ok(match record.kind {
+            // The type `ok` may still come with a miss, by the user's mark or by a status.
             Some(Kind::Ok) if self.is_marked_as_miss(answer, words) => Meaning::Absent,
             Some(Kind::Ok) if self.may_be_miss(answer) && words.is_absent(statuses) => {
                 Meaning::Absent
@@ -457,6 +488,7 @@ impl PendingAnswer {
                 Meaning::Outcome(words.outcome_beside_ok(statuses, self.place))
             }
             Some(kind) => Meaning::Outcome(kind),
+            // The record has no type, so only its status fields decide.
             None => words.combine(statuses, self.place)?,
         })
     }
@@ -470,9 +502,9 @@ impl PendingAnswer {
         answer.is_some() || (self.has_response_field && self.argument.is_some())
     }
 
-    /// Returns true if this read found nothing, as in Go's `value, ok := m[key]`. The read has a
-    /// status such as `false`, which the user has declared to be a success, and its value is only a
-    /// zero.
+    /// Returns true for a miss in the style of Go's `value, ok := m[key]`, which gives 0 and
+    /// `false`. A status such as `false` usually means failure. If the user's mark declares it a
+    /// success, and the value is only a zero, then the read found nothing.
     fn is_marked_as_miss(&self, answer: Option<&Value>, words: &Vocabulary) -> bool {
         let says_no = matches!(&words.of_call, Some((word, _)) if status_words::is_no(word));
         if !self.is_read || !says_no {
@@ -481,14 +513,15 @@ impl PendingAnswer {
 
         let value = match answer {
             Some(object @ Value::Map(_)) => wrapped_value(object, &self.f),
+            // The response is absent, or is the `false` itself, so the value stands next to it.
             None | Some(Value::Bool(false)) => self.argument.clone(),
             Some(value) => Some(value.clone()),
         };
         is_zero(value.as_ref())
     }
 
-    /// Returns true if another field, such as `found`, may say that a read found nothing. A value
-    /// with Jepsen's `:ok` is trusted, unless it is Go's zero value.
+    /// Returns true if a status such as `"found":false` is allowed to turn this read into a miss. A
+    /// status cannot override a value that came with Jepsen's `:ok`, unless that is a zero value.
     fn may_be_miss(&self, answer: Option<&Value>) -> bool {
         self.is_read && (is_zero(answer) || !self.is_jepsens_ok)
     }

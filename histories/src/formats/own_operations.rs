@@ -1,14 +1,21 @@
 //! Imports a log whose operations are the user's own, as with `tribunal verify --model`.
 //!
-//! The import knows what `get`, `commit` or `transfer` usually mean, and repairs records by that
-//! knowledge. A model may mean anything by these names. So the names are *masked* with a prefix
-//! while a file is read, and arguments and responses stay as they are written.
+//! The import knows what `get`, `commit` or `transfer` usually mean, and interprets arguments,
+//! responses and outcomes by that knowledge. A user's model may mean anything by these names. So
+//! the names are *masked* while a file is read: `get` becomes `own:get`, which the import does not
+//! recognise. Arguments and responses then stay as they are written. `resolve_outcomes` decides the
+//! outcomes, and `unmask` restores the names.
 //!
-//! A record is an invocation (`Begin`), a completion, or a whole operation (`Whole`). A whole
-//! operation has its argument in `value`, and its response in `answer`. A completion has its
-//! response in `value`. `OpRecord::result` returns the response of either. For each record,
-//! `pairs.begins` gives the position of its invocation, which for a whole operation is the record
-//! itself.
+//! A log has two records for an operation, or one:
+//!
+//! | record | argument | response, which `OpRecord::result` returns |
+//! |---|---|---|
+//! | an invocation (`Begin`) | `value` | |
+//! | a completion | | `value` |
+//! | a whole operation (`Whole`) | `value` | `answer` |
+//!
+//! `pairs.begins` gives the position of each record's invocation. For a whole operation, that is
+//! the record itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +45,8 @@ pub(super) fn unmasked(name: &str) -> &str {
     name.strip_prefix(MASK).unwrap_or(name)
 }
 
-/// The parameters of an operation with a masked name; `None` if the model does not have it.
+/// The parameters of an operation with a masked name; `None` if the model does not have it. A log's
+/// `try-lock` also matches a model's `try_lock`.
 pub(super) fn parameters<'a>(operations: &'a OwnOperations, masked: &str) -> Option<&'a [String]> {
     let name = masked.strip_prefix(MASK)?;
     let found = operations.get(name);
@@ -46,7 +54,7 @@ pub(super) fn parameters<'a>(operations: &'a OwnOperations, masked: &str) -> Opt
     found.map(Vec::as_slice)
 }
 
-/// Gives the operations their names back.
+/// Gives the operations their names back, and replaces the header with that for a user's model.
 pub(super) fn unmask(history: &mut History) {
     for event in &mut history.events {
         if event.process != Process::Nemesis && event.f.starts_with(MASK) {
@@ -58,24 +66,28 @@ pub(super) fn unmask(history: &mut History) {
 
 /// Decides the outcome and the response of every operation. This replaces the function of the same
 /// name in the module `outcome`, which relies on the usual meanings of operations.
+/// `vocabulary` knows which outcome each status word of the file stands for.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     operations: &OwnOperations,
-    words: &mut Vocabulary,
+    vocabulary: &mut Vocabulary,
 ) -> ParseResult<()> {
+    // The records that end an operation of a client: completions and whole operations.
     let ends: Vec<usize> = (0..pairs.records.len())
         .filter(|end| pairs.records[*end].part != Begin && !pairs.records[*end].is_nemesis())
         .collect();
 
     // For each name of an operation, true if any of its calls has a response.
-    let mut has_answers: BTreeMap<String, bool> = BTreeMap::new();
+    let mut ever_responds: BTreeMap<String, bool> = BTreeMap::new();
     for &end in &ends {
         let begin = pairs.begins[end].unwrap_or(end);
+        // A completion need not repeat the name of its operation.
         if pairs.records[end].f.is_empty() {
             pairs.records[end].f = pairs.records[begin].f.clone();
         }
 
-        // If the operation takes no argument, the only value of its record is the response.
+        // If the model gives the operation no parameters, `value` cannot be an argument. Drop it
+        // from an invocation. In a whole operation without an `answer`, it is the response.
         if parameters(operations, &pairs.records[end].f).is_some_and(<[String]>::is_empty) {
             let value = pairs.records[begin].value.take();
             let record = &mut pairs.records[end];
@@ -85,15 +97,15 @@ pub(super) fn resolve_outcomes(
         }
 
         let record = &mut pairs.records[end];
-        record.kind = Some(outcome(record, words)?);
-        *has_answers.entry(record.f.clone()).or_default() |= record.result().is_some();
+        record.kind = Some(outcome(record, vocabulary)?);
+        *ever_responds.entry(record.f.clone()).or_default() |= record.result().is_some();
     }
 
     // An operation that never has a response is only acknowledged. As in Jepsen, its completion
     // then repeats its argument. But if other calls of the operation have a response, a missing one
     // stays nil, because many programs leave out a field that is nil.
     for &end in &ends {
-        if !has_answers[&pairs.records[end].f] {
+        if !ever_responds[&pairs.records[end].f] {
             let argument = pairs.records[pairs.begins[end].unwrap_or(end)]
                 .value
                 .clone();
@@ -107,24 +119,25 @@ pub(super) fn resolve_outcomes(
 /// otherwise `ok`.
 ///
 /// The user may also declare that a response means an outcome, as in `--outcome timeout=info`. That
-/// overrides `ok`, which may only say that the call returned.
-fn outcome(record: &OpRecord, words: &mut Vocabulary) -> ParseResult<Kind> {
+/// overrides a status of `ok`, because some logs write `ok` for every call that returned at all.
+fn outcome(record: &OpRecord, vocabulary: &mut Vocabulary) -> ParseResult<Kind> {
     let stated = match record.kind {
         Some(kind) => Meaning::Outcome(kind),
-        None => words.combine(&record.extras().statuses, record.place)?,
+        None => vocabulary.combine(&record.extras().statuses, record.place)?,
     };
-    // Leave out the value of a completion, which may only repeat the argument.
+    // The value of a completion may be just a copy of the argument, so it cannot name an outcome.
     let answer = record.result().filter(|_| record.part == Whole);
 
     Ok(match (stated, answer) {
         (Meaning::Outcome(kind @ (Kind::Fail | Kind::Info)), _) => kind,
-        (_, Some(answer)) if let Some(kind) = words.user_outcome(&answer.to_text()) => kind,
+        (_, Some(answer)) if let Some(kind) = vocabulary.user_outcome(&answer.to_text()) => kind,
         _ => Kind::Ok,
     })
 }
 
-/// Returns a note with the flag for a response such as `timeout`, which the writer of the file may
-/// have meant as an outcome.
+/// Returns a note for the user if a response such as `timeout` was taken as a successful call's
+/// value. The writer of the file may have meant an unknown outcome, so the note has the flag that
+/// declares this.
 pub(super) fn answer_note(pairs: &PairedRecords) -> Option<String> {
     let mut answers = BTreeSet::new();
     for record in &pairs.records {

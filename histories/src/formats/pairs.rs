@@ -27,8 +27,9 @@ pub(super) struct PairedRecords {
     pub(super) begins: Vec<Option<usize>>,
     /// True if each record is a whole operation, rather than an invocation or a completion.
     pub(super) are_whole: bool,
-    /// True if the file names no clients and has no separate invocations. Its calls may then
-    /// overlap in any way, so the import makes up as many clients as that needs.
+    /// True if the clients are made up, because the file names none and has no separate
+    /// invocations. Its calls may then overlap in any way, so the import makes up as many clients
+    /// as that needs.
     pub(super) has_made_up: bool,
 }
 
@@ -40,23 +41,25 @@ pub(super) fn pair_records(
     let mut records = std::mem::take(&mut parsed.records);
     // A file has either whole operations or separate events, never both.
     let is_whole = |record: &&OpRecord| record.part == Whole && !record.is_nemesis();
-    let first = records.iter().find(is_whole);
-    if let (Some(first), Some(other)) = (first, records.iter().find(|it| it.part != Whole)) {
-        let place = Position::of_line(first.place.line.max(other.place.line));
+    let first_whole = records.iter().find(is_whole);
+    let first_event = records.iter().find(|it| it.part != Whole);
+    if let (Some(whole), Some(event)) = (first_whole, first_event) {
+        // The later of the two lines is the one that breaks the pattern.
+        let place = Position::of_line(whole.place.line.max(event.place.line));
         let expected = "a start and an end for every operation, or a type for every one";
         return Err(place.expected(expected));
     }
-    let are_whole = first.is_some();
+    let are_whole = first_whole.is_some();
     // A file with invocations but no clients counts as the log of a single client, so it needs no
     // made-up ones.
     let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
 
-    // Go's `omitempty` leaves out a duration of 0, so restore those. Such a call may also have
-    // never ended, which may need a question to the user. `words` interprets the calls' status
-    // fields.
+    // A call may lack its duration for two reasons: the duration was 0, which Go's `omitempty`
+    // leaves out, or the call never ended. Restore the zeros, and ask the user if both are
+    // possible. `words` interprets the calls' status fields, which may show that a call has ended.
     let question = parsed.zeros.fill_durations(&mut records, &mut parsed.words);
     question.into_iter().for_each(|it| history.ask(it));
-    let notes = times::settle(&mut records, are_whole, parsed)?;
+    let time_notes = times::settle(&mut records, are_whole, parsed)?;
     if are_whole {
         missing::complete_calls(&mut records, parsed, history)?;
     } else {
@@ -67,7 +70,7 @@ pub(super) fn pair_records(
             events::sort_mixed_lines(&mut records)?;
         }
     }
-    history.notes.extend(notes);
+    history.notes.extend(time_notes);
     parsed.decisions.are_whole = are_whole;
     parsed.decisions.has_made_up = has_made_up;
 

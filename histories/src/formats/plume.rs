@@ -1,6 +1,15 @@
-//! The text format of Plume, AWDIT and PolySI, with one operation per line. `r(5,1,0,3)` is a read
-//! of key 5 that returned 1, in session 0 and transaction 3; `w(5,1,0,3)` is a write. All aborted
-//! operations are in transaction -1. The transactions of a session are in order, without times.
+//! Reads the text format of the isolation checkers Plume, AWDIT and PolySI. It has one operation
+//! per line, with its key, value, session and transaction:
+//!
+//! ```text
+//! w(5,1,0,3)     transaction 3 of session 0 writes 1 to key 5
+//! r(5,1,2,4)     transaction 4 of session 2 reads that 1
+//! w(6,9,0,3)     transaction 3 goes on: the lines of transactions may be mixed
+//! w(5,2,0,-1)    all aborted operations are in transaction -1
+//! ```
+//!
+//! The transactions of a session are in order, without times. A transaction has an *id* in the
+//! file, and gets a *number* from the `SessionBuilder`, which collects the result.
 
 use std::io::BufRead;
 
@@ -15,6 +24,7 @@ use crate::transactions::sessions::SessionBuilder;
 
 const ABORTED: i64 = -1;
 
+/// Returns whether a line is in this format.
 pub(super) fn is_line(line: &str) -> bool {
     let rest = line.as_bytes();
     PlumeCursor { rest }.parse_op().is_ok()
@@ -23,7 +33,8 @@ pub(super) fn is_line(line: &str) -> bool {
 pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
     let mut lines = LineReader::new(source);
     let mut sessions = SessionBuilder::new();
-    let mut begun: FxHashMap<u64, SessionTxns> = FxHashMap::default();
+    let mut txns_by_session: FxHashMap<u64, SessionTxns> = FxHashMap::default();
+    // The session and the transaction of the previous line.
     let mut current = None;
     while lines.next()? {
         let mut cursor = PlumeCursor { rest: &lines.line };
@@ -37,18 +48,18 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
         let id = Some((session, transaction));
         if current != id {
             current = id;
-            let known = begun.entry(session).or_default();
-            // A transaction's lines may be interrupted by another's. Each run of aborted lines is a
-            // new transaction. The second argument of `begin` is true for a committed transaction.
-            match known.number(transaction) {
-                _ if transaction == ABORTED => {
-                    sessions.begin(session, false, Some(lines.number));
+            let begun = txns_by_session.entry(session).or_default();
+            let is_committed = transaction != ABORTED;
+            match begun.number(transaction) {
+                // Aborted transactions have no ids, so each run of their lines counts as a new one.
+                _ if !is_committed => {
+                    sessions.begin(session, is_committed, Some(lines.number));
                 }
                 Some(number) => sessions.resume(number),
-                None => known.add(
-                    transaction,
-                    sessions.begin(session, true, Some(lines.number)),
-                ),
+                None => {
+                    let number = sessions.begin(session, is_committed, Some(lines.number));
+                    begun.add(transaction, number);
+                }
             }
         }
         let key = intern_number(&mut sessions, operation.key);
@@ -58,7 +69,8 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
     Ok(sessions.finish())
 }
 
-/// Interns a key or a value. Some tools use hashes as keys, which may not fit an `i64`.
+/// Converts a key or a value to an `Atom`, its compact form. Some tools use hashes as keys, which
+/// may not fit an `i64`. Those become texts.
 fn intern_number(sessions: &mut SessionBuilder, number: u64) -> Atom {
     let small = i64::try_from(number).ok();
     small.and_then(Atom::of_int).unwrap_or_else(|| {
@@ -71,28 +83,31 @@ fn intern_number(sessions: &mut SessionBuilder, number: u64) -> Atom {
 /// look-up.
 #[derive(Default)]
 struct SessionTxns {
+    /// The ids that were larger than all before them, so this list is sorted.
     growing: Vec<(i64, u32)>,
+    /// The ids that came out of order.
     others: FxHashMap<i64, u32>,
 }
 
 impl SessionTxns {
-    fn is_largest(&self, name: i64) -> bool {
-        self.growing.last().is_none_or(|&(last, _)| last < name)
+    fn is_largest(&self, id: i64) -> bool {
+        self.growing.last().is_none_or(|&(last, _)| last < id)
     }
 
-    fn number(&self, name: i64) -> Option<u32> {
-        if self.is_largest(name) {
+    /// Returns the number of the transaction with this id, or `None` if the id is new.
+    fn number(&self, id: i64) -> Option<u32> {
+        if self.is_largest(id) {
             return None;
         }
-        let place = self.growing.binary_search_by_key(&name, |known| known.0);
-        let growing = place.ok().map(|place| self.growing[place].1);
-        growing.or_else(|| self.others.get(&name).copied())
+        let index = self.growing.binary_search_by_key(&id, |&(known, _)| known);
+        let growing = index.ok().map(|index| self.growing[index].1);
+        growing.or_else(|| self.others.get(&id).copied())
     }
 
-    fn add(&mut self, name: i64, number: u32) {
-        match self.is_largest(name) {
-            true => self.growing.push((name, number)),
-            false => drop(self.others.insert(name, number)),
+    fn add(&mut self, id: i64, number: u32) {
+        match self.is_largest(id) {
+            true => self.growing.push((id, number)),
+            false => drop(self.others.insert(id, number)),
         }
     }
 }
@@ -105,6 +120,7 @@ struct PlumeOp {
     transaction: i64,
 }
 
+/// The unread rest of a line. An error of its methods completes the sentence "expected …".
 struct PlumeCursor<'a> {
     rest: &'a [u8],
 }
@@ -138,6 +154,7 @@ impl PlumeCursor<'_> {
         })
     }
 
+    /// Skips blanks, and then `byte` if it is next. Returns whether it was.
     #[inline(always)]
     fn eat(&mut self, byte: u8) -> bool {
         if let [b' ', ..] = self.rest {
@@ -174,6 +191,7 @@ impl PlumeCursor<'_> {
             0 => Err("a whole number"),
             // Up to 19 digits always fit 64 bits.
             1..=19 => Ok(number),
+            // The number above may have wrapped around, so parse it again with a check.
             length => {
                 let digits = std::str::from_utf8(&begin[..length]).unwrap_or_default();
                 digits.parse().map_err(|_| "a comma after fewer digits")

@@ -9,6 +9,10 @@
 //!
 //! Both are recognised by the *roles* of their fields. A role (`Field`) is the meaning that a name
 //! usually has: `op` and `method` both have the role `Op`.
+//!
+//! A `RecordReader` parses one notation, and `RowReader` undoes the nesting in its rows. To save
+//! memory, the names of a file's fields are stored once, in the list `names`. A field holds the
+//! index of its name.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -19,7 +23,7 @@ use super::source::{ParseResult, Position};
 use crate::Value;
 use crate::origin::FileLines;
 
-/// The number of distinct field names that are looked up.
+/// The number of names that `intern_name` searches. A later name may be listed several times.
 const NAMES_MAX: usize = 1 << 10;
 
 /// A reader of the records in one notation, such as JSON or CSV.
@@ -73,6 +77,7 @@ impl RecordReader for Box<dyn RecordReader + '_> {
     }
 }
 
+/// A row whose fields are not interpreted yet.
 pub(super) struct RawRow {
     pub(super) place: Position,
     pub(super) fields: Vec<RawField>,
@@ -83,8 +88,9 @@ pub(super) struct RawRow {
 pub(super) type Invalid = Box<(Position, String)>;
 
 pub(super) struct RawField {
-    /// The position of the field's name in the file's list of `names`.
+    /// The index of the field's name in `names`.
     pub(super) name: usize,
+    /// The field's position in the file, for errors.
     pub(super) place: Position,
     pub(super) value: Value,
     /// The first invalid part of the value, if any.
@@ -115,12 +121,14 @@ impl RawRow {
     }
 }
 
+/// Reads rows without nesting.
 pub(super) struct RowReader<N> {
+    /// The parser of the file's notation.
     pub(super) notation: N,
     /// The names of all fields so far, as they are written.
     pub(super) names: Vec<String>,
     /// The nested records of an earlier row that are still to be returned.
-    inner: VecDeque<RawRow>,
+    nested: VecDeque<RawRow>,
 }
 
 impl<N: RecordReader> RowReader<N> {
@@ -128,13 +136,13 @@ impl<N: RecordReader> RowReader<N> {
         RowReader {
             notation,
             names: Vec::new(),
-            inner: VecDeque::new(),
+            nested: VecDeque::new(),
         }
     }
 
     /// Reads the next row; `None` at the end.
     pub(super) fn next(&mut self) -> ParseResult<Option<RawRow>> {
-        while self.inner.is_empty() {
+        while self.nested.is_empty() {
             let Some(mut row) = self.notation.next_row(&mut self.names)? else {
                 break;
             };
@@ -147,13 +155,14 @@ impl<N: RecordReader> RowReader<N> {
             }
             self.unpack_operation(&mut row);
             // `Parts` is the role of a field such as `ops` or `calls`.
-            let holds = |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
-            match row.fields.iter().position(holds) {
-                Some(at) => self.split(row.fields.swap_remove(at).value, row),
+            let lists_records =
+                |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
+            match row.fields.iter().position(lists_records) {
+                Some(at) => self.queue_nested(row.fields.swap_remove(at).value, row),
                 None => return Ok(Some(row)),
             }
         }
-        Ok(self.inner.pop_front())
+        Ok(self.nested.pop_front())
     }
 
     fn role(&self, field: &RawField) -> Option<Field> {
@@ -164,8 +173,8 @@ impl<N: RecordReader> RowReader<N> {
     /// field, such as `fields`.
     fn unpack_operation(&mut self, row: &mut RawRow) {
         let holds_operation = |it: &RawField| {
-            it.value.as_map().is_some_and(|inner| {
-                has_role(inner, &[Op]) && has_role(inner, &[Start, End, Time, Client])
+            it.value.as_map().is_some_and(|nested| {
+                has_role(nested, &[Op]) && has_role(nested, &[Start, End, Time, Client])
             })
         };
         // The row itself must name no operation. The wrapping field must have an unknown name, or a
@@ -173,18 +182,20 @@ impl<N: RecordReader> RowReader<N> {
         if let Some(at) = row.fields.iter().position(holds_operation)
             && !row.fields.iter().any(|it| self.role(it) == Some(Op))
             && matches!(self.role(&row.fields[at]), None | Some(Content))
-            && let Value::Map(inner) = row.fields.remove(at).value
+            && let Value::Map(nested) = row.fields.remove(at).value
         {
-            let inner = RawRow::new(row.place, inner, &mut self.names).fields;
+            let nested = RawRow::new(row.place, nested, &mut self.names).fields;
             // Of two fields with the same role, the next pass uses the first. So put the nested
-            // fields before the logger's own, such as its `time`. Among themselves, they end up in
-            // reverse alphabetical order.
-            row.fields.splice(..0, inner.into_iter().rev());
+            // fields before the logger's own, such as its `time`. A map is sorted by name, so of
+            // two nested fields with one role, `rev` lets the later name in the alphabet win.
+            row.fields.splice(..0, nested.into_iter().rev());
         }
     }
 
-    /// Queues a row for each record that was nested in `outer`, which may name their client.
-    fn split(&mut self, records: Value, outer: RawRow) {
+    /// Queues a row for each of the `records`, which were nested in the row `outer`. A record
+    /// without a client gets the client or the id of `outer`. All other fields of `outer` are
+    /// dropped.
+    fn queue_nested(&mut self, records: Value, outer: RawRow) {
         let is_client = |it: &RawField| matches!(self.role(it), Some(Client | Id));
         let client = outer.fields.into_iter().find(is_client).map(|it| it.value);
         let records = records.as_list().unwrap_or_default();
@@ -193,15 +204,16 @@ impl<N: RecordReader> RowReader<N> {
             let client = client.map(|client| ("client".to_owned(), client));
             let values = record.clone().into_iter().chain(client);
             let row = RawRow::new(outer.place, values, &mut self.names);
-            self.inner.push_back(row);
+            self.nested.push_back(row);
         }
     }
 }
 
-/// Returns the number of a name, and adds the name if it is new. It is often the one at `probable`.
-pub(super) fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
-    if names.get(probable).map(String::as_bytes) == Some(name) {
-        return probable;
+/// Returns the index of `name` in `names`, and adds the name if it is new. Tries `likely_index`
+/// first, because most rows of a file have the same fields in the same order.
+pub(super) fn intern_name(names: &mut Vec<String>, name: &[u8], likely_index: usize) -> usize {
+    if names.get(likely_index).map(String::as_bytes) == Some(name) {
+        return likely_index;
     }
     let name = String::from_utf8_lossy(name);
     // Limit the search. Names beyond the limit are unlikely to be known fields.
@@ -212,6 +224,8 @@ pub(super) fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize)
     })
 }
 
+/// Returns true if the value is an object, or a list that begins with one. This quick test saves
+/// looking up the roles of a flat row.
 fn may_hold_records(field: &RawField) -> bool {
     field.value.as_map().is_some() || matches!(field.value.as_list(), Some([Value::Map(_), ..]))
 }
@@ -227,7 +241,8 @@ pub(super) fn are_records(list: &Value) -> bool {
 /// next are lost, the remains can form one valid object, such as `{"op":"read","op":"write",…}`.
 /// Other fields may repeat, because loggers do that with their own, such as the time.
 pub(super) fn refuse_repeated_field(row: &RawRow, names: &[String]) -> ParseResult<()> {
-    // The fields of an operation are among the first names of a file, so 64 bits are enough.
+    // Bit `i` is set once the row has had the name with index `i`. The fields of an operation are
+    // among the first names of a file, so 64 bits are enough.
     let mut seen = 0_u64;
     for field in row.fields.iter().filter(|it| it.name < u64::BITS as usize) {
         let is_repeat = seen & (1 << field.name) != 0;

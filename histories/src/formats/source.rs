@@ -1,4 +1,13 @@
-//! Reads a file byte by byte with line and column, through a buffer of a fixed size.
+//! The input and the errors of the parsers for histories, such as those for EDN and JSON.
+//!
+//! `ByteReader` reads a file through a buffer of a fixed size, and tracks the line and the column.
+//! Its methods fall into three groups:
+//!
+//! - `peek`, `next`, `eat`, `take_while` and `token` refill the buffer when they must.
+//! - `read_digits` and `eat_word` are shortcuts that look only at the buffer. If they fail, they
+//!   consume nothing, and the caller reads the token in the usual way.
+//! - `begin_record` and `blame_record` put an error on the right line. A *record* is one entry of
+//!   the file, such as the map for one event.
 
 use std::io::{self, Read};
 
@@ -63,14 +72,16 @@ pub(super) type ParseResult<T> = Result<T, ParseError>;
 pub(super) struct ByteReader<R> {
     reader: R,
     buffer: Box<[u8]>,
+    /// The unread bytes are `buffer[at..end]`.
     at: usize,
     end: usize,
-    /// The number of bytes before the buffer.
-    before: usize,
+    /// The offset of the buffer in the file.
+    buffer_offset: usize,
     line: usize,
-    line_begins: usize,
+    /// The offset of the current line in the file.
+    line_offset: usize,
     /// The length of the line before the current one.
-    previous_length: usize,
+    previous_line_length: usize,
     /// The start of the current record. `is_first_on_line` is true if no earlier record began on
     /// that line.
     record: Position,
@@ -85,10 +96,10 @@ impl ByteReader<io::Empty> {
             buffer: part.into(),
             at: 0,
             end: part.len(),
-            before: place.column - 1,
+            buffer_offset: place.column - 1,
             line: place.line,
-            line_begins: 0,
-            previous_length: 0,
+            line_offset: 0,
+            previous_line_length: 0,
             record: Position::default(),
             is_first_on_line: false,
         }
@@ -102,10 +113,10 @@ impl<R: Read> ByteReader<R> {
             buffer: vec![0; BUFFER].into_boxed_slice(),
             at: 0,
             end: 0,
-            before: 0,
+            buffer_offset: 0,
             line: 1,
-            line_begins: 0,
-            previous_length: 0,
+            line_offset: 0,
+            previous_line_length: 0,
             record: Position::default(),
             is_first_on_line: false,
         }
@@ -114,7 +125,7 @@ impl<R: Read> ByteReader<R> {
     pub(super) fn place(&self) -> Position {
         Position {
             line: self.line,
-            column: self.before + self.at - self.line_begins + 1,
+            column: self.buffer_offset + self.at - self.line_offset + 1,
         }
     }
 
@@ -135,12 +146,13 @@ impl<R: Read> ByteReader<R> {
         Ok(Some(self.buffer[self.at + 1]))
     }
 
+    /// Consumes the byte that `peek` has just returned.
     #[inline]
     pub(super) fn advance(&mut self) {
         if self.buffer[self.at] == b'\n' {
             self.line += 1;
-            self.previous_length = self.before + self.at - self.line_begins;
-            self.line_begins = self.before + self.at + 1;
+            self.previous_line_length = self.buffer_offset + self.at - self.line_offset;
+            self.line_offset = self.buffer_offset + self.at + 1;
         }
         self.at += 1;
     }
@@ -212,7 +224,8 @@ impl<R: Read> ByteReader<R> {
     }
 
     /// Appends bytes to `into` while `wanted` accepts them, up to `max` bytes. `wanted` must refuse
-    /// newlines, because they are not counted here.
+    /// newlines, because they are not counted here. `what` names the token, for the error if it is
+    /// too long.
     #[inline]
     pub(super) fn take_while(
         &mut self,
@@ -235,7 +248,9 @@ impl<R: Read> ByteReader<R> {
         }
     }
 
-    /// Like [`ByteReader::take_while`]. Only a token at the end of the buffer is copied, to `spare`.
+    /// Like [`ByteReader::take_while`], but returns the bytes. They are borrowed from the buffer,
+    /// unless they reach its end. A refill would then overwrite them, so they are copied to
+    /// `spare`.
     #[inline]
     pub(super) fn token<'a>(
         &'a mut self,
@@ -262,9 +277,14 @@ impl<R: Read> ByteReader<R> {
         self.record = self.place();
     }
 
-    /// Makes an error name the line of its record. A *torn* line is one whose end is missing. The
-    /// parser takes the following lines for its continuation, so the error shows only there. Only a
-    /// record that `stands_alone`, outside any list, can be an unfinished last line.
+    /// Adjusts a syntax error in the current record. If the end of a line is missing, the parser
+    /// takes the following lines for its continuation, and fails only there. There are three cases:
+    ///
+    /// 1. The file ends with the record's line. The error becomes `Unfinished`, so that the caller
+    ///    can drop that line. This needs a record that `stands_alone`, outside any list, and is the
+    ///    first on its line.
+    /// 2. The error is on the record's first line, and stays as it is.
+    /// 3. The error is on a later line. It moves to the start of the record.
     #[cold]
     pub(super) fn blame_record(&mut self, error: ParseError, stands_alone: bool) -> ParseError {
         let ParseError::At(place, expected) = error else {
@@ -278,8 +298,9 @@ impl<R: Read> ByteReader<R> {
                 let bytes = now.column - 1;
                 return ParseError::Unfinished(Truncated { line, bytes }, expected);
             }
+            // The same, but a newline follows the unfinished record.
             if now == Position::of_line(line + 1) {
-                let bytes = self.previous_length;
+                let bytes = self.previous_line_length;
                 return ParseError::Unfinished(Truncated { line, bytes }, expected);
             }
         }
@@ -299,7 +320,7 @@ impl<R: Read> ByteReader<R> {
     #[cold]
     fn fill(&mut self) -> ParseResult<bool> {
         self.buffer.copy_within(self.at..self.end, 0);
-        self.before += self.at;
+        self.buffer_offset += self.at;
         self.end -= self.at;
         self.at = 0;
         loop {
@@ -322,8 +343,8 @@ impl<R: Read> ByteReader<R> {
         }
     }
 
-    /// Reads the escape after a backslash. `slash` is `/ ` if a slash can be escaped too, and
-    /// otherwise empty. It is a text because it goes into the error's list of escapes.
+    /// Reads the escape after a backslash. `slash` is `"/ "` if a slash can be escaped too, as in
+    /// JSON, and otherwise empty. It is a text because it goes into the error's list of escapes.
     pub(super) fn read_escape(&mut self, slash: &str) -> ParseResult<char> {
         let place = self.place();
         Ok(match self.next()? {

@@ -45,6 +45,7 @@ pub struct Survey {
     covers_all: bool,
     /// True if the times are dates, and do not count from the start of a test.
     has_dates: bool,
+    /// The mean of all starts and ends, which stands for the middle of the file.
     mean_time: RawTime,
     /// True if the file looks like a Jepsen test from its beginning.
     is_jepsen_test: bool,
@@ -68,8 +69,8 @@ pub enum Kinship {
 }
 
 impl Ord for Kinship {
-    /// Orders from the least likely. That is not the order of the variants, whose numbers have been
-    /// released.
+    /// Orders from the least likely. This cannot be derived: the variants are in another order, and
+    /// moving them would change their discriminants, which a release has made public.
     fn cmp(&self, other: &Self) -> Ordering {
         let rank = |kinship: &Kinship| match kinship {
             Kinship::Apart => 0,
@@ -96,10 +97,12 @@ impl Survey {
         records_max: usize,
     ) -> ParseResult<Option<Survey>> {
         let (mut rows, mut parsed) = (RowReader::new(notation), RecordSet::new(words));
-        let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
-        let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
-        let (mut sum, mut count, mut first_index) = (0, 0, None);
-        let (mut written, mut covers_all) = (BTreeSet::new(), false);
+        let (mut client_numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        let mut written = BTreeSet::new();
+        let (mut earliest, mut latest) = (RawTime::MAX, RawTime::MIN);
+        let (mut time_sum, mut time_count) = (0, 0);
+        let mut first_index = None;
+        let mut covers_all = false;
 
         for _ in 0..records_max {
             // The last argument would note a truncated last line, which a survey does not need.
@@ -115,7 +118,7 @@ impl Survey {
             if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
                 // Clients with names are numbered from `FIRST_NAMED`. They are added below, by
                 // their names.
-                numbers.extend(record.client_number().filter(|it| *it < FIRST_NAMED));
+                client_numbers.extend(record.client_number().filter(|it| *it < FIRST_NAMED));
                 keys.insert(record.key.clone());
                 if written.len() < WRITTEN_MAX
                     && record.part != RecordPart::End
@@ -126,25 +129,29 @@ impl Survey {
                     written.extend(value.map(|it| (record.key.clone(), it)));
                 }
                 for time in [record.begin, record.end].into_iter().flatten() {
-                    (first, last) = (first.min(time), last.max(time));
-                    (sum, count) = (RawTime::saturating_add(sum, time), count + 1);
+                    (earliest, latest) = (earliest.min(time), latest.max(time));
+                    time_sum = RawTime::saturating_add(time_sum, time);
+                    time_count += 1;
                 }
                 first_index = first_index.or(parsed.last_index);
             }
         }
 
-        let numbers = numbers.iter().map(|it| it.to_string());
+        let client_numbers = client_numbers.iter().map(|it| it.to_string());
         // Records hold each time multiplied by `UNIT`. Test whether the written number is a time
         // since 1970.
-        let has_dates = times::epoch_ticks_per_second((first / UNIT) as f64).is_some();
-        Ok((first <= last).then(|| Survey {
-            clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
+        let has_dates = times::epoch_ticks_per_second((earliest / UNIT) as f64).is_some();
+        let has_times = earliest <= latest;
+        Ok(has_times.then(|| Survey {
+            clients: client_numbers
+                .chain(parsed.clients.keys().cloned())
+                .collect(),
             keys,
             written,
-            times: first..=last,
+            times: earliest..=latest,
             covers_all,
             has_dates,
-            mean_time: sum / count,
+            mean_time: time_sum / time_count,
             // A whole test begins with a low index. Without indices, it has times that count from
             // its start.
             is_jepsen_test: parsed.is_jepsens
@@ -152,8 +159,8 @@ impl Survey {
         }))
     }
 
-    /// Returns true if only the unread rest of this file can tell whether it lasts until the other
-    /// begins.
+    /// Returns true if the surveyed part of this file ends before the other file begins, but the
+    /// unread rest may overlap it. The caller must then survey the whole file.
     pub fn may_last_until(&self, other: &Survey) -> bool {
         !self.covers_all && self.times.end() < other.times.start()
     }
@@ -208,7 +215,7 @@ impl Survey {
     }
 
     /// Returns true if only this file's last calls overlap the first ones of the other, as when a
-    /// log is rotated.
+    /// log is rotated. The test is that neither file reaches the middle of the other.
     fn precedes(&self, other: &Survey) -> bool {
         self.covers_all
             && self.mean_time < *other.times.start()

@@ -1,9 +1,9 @@
 //! Reads a log that is a table, for `tribunal verify`: CSV from a spreadsheet or a script, or the
 //! output of `psql`.
 //!
-//! The first line with the names of columns also shows the separator. Each further line is one
-//! record. A cell is a number, a word, empty, or JSON such as `[1,2]`. Some words also mean an
-//! empty cell, such as R's `NA`.
+//! The *header* is the line that names the columns. It also shows the separator. Each further line
+//! is one record. A cell is a number, a word, empty, or JSON such as `[1,2]`. Some words also mean
+//! an empty cell, such as R's `NA`.
 //!
 //! Real files have other lines too, and none may lose an operation unnoticed:
 //!
@@ -15,6 +15,14 @@
 //!
 //! The *role* of a column (`Field`) is its meaning, which its name shows: `method` has the role
 //! `Op`.
+//!
+//! `TableReader::new` finds the header. `next_row`, at the end of this file, then takes these
+//! steps:
+//!
+//! 1. `read_row` reads the cells, and refuses a quote that runs on into other rows.
+//! 2. `is_decoration` and `is_prose` skip the lines without a record.
+//! 3. `check_length` refuses a torn row.
+//! 4. `parse_cell` turns each cell into a value.
 
 mod line_ends;
 
@@ -34,25 +42,30 @@ use crate::objects::is_known;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
-/// Limits on the search for the line of names: lines above it, and bytes in each line.
-const ABOVE_MAX: usize = 20;
-const NAMES_MAX: usize = 1 << 14;
+/// The most lines that the search for the header reads, and the most bytes in each.
+const HEADER_LINES_MAX: usize = 20;
+const HEADER_BYTES_MAX: usize = 1 << 14;
 
 pub(super) struct TableReader<'a> {
+    /// Reads the lines below the header: first those that the search for it has already consumed,
+    /// and then the rest of the file.
     reader: csv::Reader<Chain<Cursor<String>, BufReader<LineEnds<'a>>>>,
     separator: u8,
-    names: Vec<String>,
-    /// The role of each column, up to the last one that has a name.
+    /// The cells of the header. The last may be empty, as when each line ends with a separator.
+    header: Vec<String>,
+    /// The role of each column, up to the last one that has a name. So this may be shorter than
+    /// `header`.
     roles: Vec<Field>,
     remarks: Remarks,
     /// The length of the longest first cell so far. A row with a single, longer cell is prose, and
     /// not a torn row.
     first_cell_max: usize,
+    /// The cells of the current row.
     row: csv::StringRecord,
-    /// Lines that the CSV reader does not count, because they are above the first record.
-    above: usize,
-    /// The first unusual word that was read as nil.
-    nothing: Option<String>,
+    /// The number of lines up to and including the header, which the CSV reader does not count.
+    line_offset: usize,
+    /// The first unusual word that was read as nil, such as `NA`, for a note to the user.
+    nil_word: Option<String>,
     /// True if fractions and large numbers stay numbers, because a user's model may compute with
     /// them. Otherwise they become texts, which is enough to compare them.
     keeps_numbers: bool,
@@ -65,8 +78,8 @@ fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool>
             return Ok(false);
         };
         source.consume(1);
-        if byte == b'\n' || line.len() == NAMES_MAX {
-            return Ok(line.len() < NAMES_MAX);
+        if byte == b'\n' || line.len() == HEADER_BYTES_MAX {
+            return Ok(line.len() < HEADER_BYTES_MAX);
         }
         line.push(byte);
     }
@@ -77,32 +90,33 @@ pub(super) fn find_separator(line: &str) -> Option<u8> {
     separator_of(line, |name| Field::named(name).is_some())
 }
 
-fn split_names(line: &str, separator: u8) -> impl Iterator<Item = &str> {
+fn split_cells(line: &str, separator: u8) -> impl Iterator<Item = &str> {
     let cells = line.split(char::from(separator));
     cells.map(|cell| cell.trim().trim_matches('"'))
 }
 
+/// Returns the separator that splits a line into the most names, if these are at least three.
 fn separator_of(line: &str, is_name: impl Fn(&str) -> bool) -> Option<u8> {
-    let names = |by: &u8| split_names(line, *by).filter(|cell| is_name(cell)).count();
+    let names = |by: &u8| split_cells(line, *by).filter(|cell| is_name(cell)).count();
     let best = SEPARATORS.into_iter().max_by_key(names)?;
     (names(&best) >= 3).then_some(best)
 }
 
 /// Returns the separator of a line whose cells all look like names, known or not.
-fn separator_of_any(line: &str) -> Option<u8> {
+fn separator_of_unknown_names(line: &str) -> Option<u8> {
     let is_name = |cell: &str| cell.starts_with(char::is_alphabetic) && cell.len() < 40;
-    let has_only_names = |by: &u8| split_names(line, *by).all(|it| it.is_empty() || is_name(it));
+    let has_only_names = |by: &u8| split_cells(line, *by).all(|it| it.is_empty() || is_name(it));
     separator_of(line, is_name).filter(has_only_names)
 }
 
 impl<'a> TableReader<'a> {
-    /// Finds the line of names: the first line with three known names, or else the first that looks
-    /// like names.
+    /// Finds the header: the first line with three known names, or else the first that looks like
+    /// names. `words` has the known names, including those from the user's flags.
     pub(super) fn new(source: impl Read + 'a, words: &Vocabulary) -> ParseResult<Self> {
         let mut source = BufReader::new(LineEnds::new(Box::new(source)));
         let mut lines: Vec<String> = Vec::new();
         let mut found = None;
-        while found.is_none() && lines.len() < ABOVE_MAX {
+        while found.is_none() && lines.len() < HEADER_LINES_MAX {
             let mut line = Vec::new();
             let has_more = take_line(&mut source, &mut line)?;
             if !has_more && line.is_empty() {
@@ -113,48 +127,56 @@ impl<'a> TableReader<'a> {
             found = separator.map(|separator| (lines.len(), separator));
             lines.push(line);
         }
-        let any = |at: usize| Some((at, separator_of_any(&lines[at])?));
-        let Some((at, separator)) = found.or_else(|| (0..lines.len()).find_map(any)) else {
+        let by_looks = |at: usize| Some((at, separator_of_unknown_names(&lines[at])?));
+        let found = found.or_else(|| (0..lines.len()).find_map(by_looks));
+        let Some((header_index, separator)) = found else {
             let names = "a line that names the columns, such as `process,type,f,value` or \
                          `process,f,value,start,end`";
             return Err(Position::of_line(1).expected(names));
         };
+
         let mut builder = csv::ReaderBuilder::new();
         builder
             .delimiter(separator)
             .has_headers(false)
             .flexible(true);
-        let mut names = csv::StringRecord::new();
-        let one_line = builder
-            .from_reader(lines[at].as_bytes())
-            .read_record(&mut names);
-        one_line.map_err(|error| csv_error(error, at))?;
-        let names = Vec::from_iter(names.iter().map(|name| name.trim().to_ascii_lowercase()));
-        let named = names
+        let mut cells = csv::StringRecord::new();
+        let parsed = builder
+            .from_reader(lines[header_index].as_bytes())
+            .read_record(&mut cells);
+        parsed.map_err(|error| csv_error(error, header_index))?;
+        let header = Vec::from_iter(cells.iter().map(|name| name.trim().to_ascii_lowercase()));
+        let named_columns = header
             .iter()
             .rposition(|it| !it.is_empty())
             .map_or(0, |last| last + 1);
-        let roles = names[..named].iter().map(|name| words.meanings.role(name));
+        let roles = header[..named_columns]
+            .iter()
+            .map(|name| words.meanings.role(name));
 
         let mut remarks = Remarks::default();
-        for (line, number) in lines[..at].iter().zip(1..) {
+        // Warn about text above the header, except for comments and code fences.
+        for (line, number) in lines[..header_index].iter().zip(1..) {
             if line.contains(char::is_alphanumeric) && !line.starts_with(['#', '`']) {
                 remarks.add(Remark::NoOperation, number);
             }
         }
 
-        // The search may have read past the names, so give those lines back to the CSV reader.
-        let below: String = lines[at + 1..].iter().flat_map(|it| [it, "\n"]).collect();
+        // The search may have read past the header, so give those lines back to the CSV reader.
+        let below: String = lines[header_index + 1..]
+            .iter()
+            .flat_map(|it| [it, "\n"])
+            .collect();
         Ok(TableReader {
             reader: builder.from_reader(Cursor::new(below).chain(source)),
             separator,
             roles: roles.map(|role| role.unwrap_or(Field::Unknown)).collect(),
-            names,
+            header,
             remarks,
             first_cell_max: 0,
             row: csv::StringRecord::new(),
-            above: at + 1,
-            nothing: None,
+            line_offset: header_index + 1,
+            nil_word: None,
             keeps_numbers: words.meanings.keeps_numbers,
         })
     }
@@ -185,19 +207,20 @@ impl<'a> TableReader<'a> {
             return false;
         };
         // A record may begin with `#` too: with a spreadsheet's `#VALUE!`, or with a number such as
-        // `#1`. These have no space.
-        let has_all_cells = self.row.len() == self.names.len();
+        // `#1`. Such a cell has no space, so a space always shows a comment.
+        let has_all_cells = self.row.len() == self.header.len();
         let may_be_record = has_all_cells || rest.starts_with(|it: char| it.is_ascii_digit());
         rest.contains(' ') || !may_be_record
     }
 
     fn repeats_names(&self) -> bool {
-        let mut cells = self.row.iter().zip(&self.names);
-        self.row.len() == self.names.len()
+        let mut cells = self.row.iter().zip(&self.header);
+        self.row.len() == self.header.len()
             && cells.all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
     }
 
-    /// Returns true if the row is a single text, and too long for the beginning of a torn row.
+    /// Returns true if the row is prose. A row that is torn within its first cell is a single cell
+    /// too, but no longer than the first cells of other rows.
     fn is_prose(&self) -> bool {
         self.row.len() == 1
             && self.row[0].len() > self.first_cell_max
@@ -217,17 +240,18 @@ impl<'a> TableReader<'a> {
             && parse_time(&end.into()) < parse_time(&start.into())
     }
 
-    /// Reads the next row, and returns its first line.
+    /// Reads the next row into `row`, and returns the number of its first line. A quoted cell may
+    /// make a row span several lines.
     fn read_row(&mut self) -> ParseResult<Option<usize>> {
         let read = self.reader.read_record(&mut self.row);
-        if !read.map_err(|error| csv_error(error, self.above))? {
+        if !read.map_err(|error| csv_error(error, self.line_offset))? {
             return Ok(None);
         }
 
         // The CSV reader's position for a row includes the blank lines before it. So count back
         // from the line after the row instead: one line for the row, and one for each line break in
         // its quoted cells.
-        let next_line = self.above + self.reader.position().line() as usize;
+        let next_line = self.line_offset + self.reader.position().line() as usize;
         let breaks = memchr::memchr_iter(b'\n', self.row.as_slice().as_bytes()).count();
         if breaks == 0 {
             return Ok(Some(next_line - 1));
@@ -245,28 +269,37 @@ impl<'a> TableReader<'a> {
         Ok(Some(line))
     }
 
-    /// Returns true if a cell with line breaks comes from a torn line, and is not a real text of
-    /// several lines.
+    /// Returns true if a cell with line breaks is not a real text of several lines. If a line is
+    /// torn within a quoted cell, that cell swallows the following rows up to the next quote. Any
+    /// of these signs shows that:
+    ///
+    /// - The row has the wrong number of cells.
+    /// - The line break is in a column that holds short names, such as the client.
+    /// - A later line of the cell looks like a row.
     fn has_swallowed_rows(&self) -> bool {
         use Field::{Client, Key, Op, Type};
 
         // A line looks like a row if it has the right number of cells, and one names a known
         // operation.
         let is_row = |line: &str| {
-            split_names(line, self.separator).count() == self.names.len()
-                && split_names(line, self.separator).any(is_known)
+            split_cells(line, self.separator).count() == self.header.len()
+                && split_cells(line, self.separator).any(is_known)
         };
         let cells = self.row.iter().zip(&self.roles);
-        let mut long_cells = cells.filter(|(cell, _)| cell.contains('\n'));
-        self.row.len() != self.names.len()
-            || long_cells.any(|(cell, role)| {
+        let mut multiline_cells = cells.filter(|(cell, _)| cell.contains('\n'));
+        self.row.len() != self.header.len()
+            || multiline_cells.any(|(cell, role)| {
                 [Client, Key, Op, Type].contains(role) || cell.lines().skip(1).any(is_row)
             })
     }
 
-    /// Checks that the row is complete. It may leave out empty cells at its end, and free text in
-    /// its last column may contain separators. Those cases get a remark. Any other row of the wrong
-    /// length is torn, or has run into the next one.
+    /// Checks that the row is complete. The cases are:
+    ///
+    /// | the row has | accepted, with a remark | an error |
+    /// |---|---|---|
+    /// | too few cells | it may have left out empty cells at its end | it lacks a column that every record needs |
+    /// | too many cells | free text in its last column may contain separators | that column has no free text, or two rows may have run together |
+    /// | no line break, at the end of the file | usually | its end time has lost digits |
     fn check_length(&mut self, line: usize) -> ParseResult<()> {
         use Field::{Aside, Client, Duration, End, Op, Start, Status, Time, Type, Unknown};
 
@@ -276,16 +309,16 @@ impl<'a> TableReader<'a> {
             .source()
             .unfinished_line()
             .is_some_and(|it| it.line == line);
-        let (remark, is_torn) = if cells < columns {
-            let is_needed = |role| [Client, Duration, End, Op, Start, Time, Type].contains(role);
-            (Remark::FewCells, self.roles[cells..].iter().any(is_needed))
-        } else if cells > self.names.len()
+        let has_extra_cells = cells > self.header.len()
             && self
                 .row
                 .iter()
                 .skip(columns)
-                .any(|it| !it.trim().is_empty())
-        {
+                .any(|it| !it.trim().is_empty());
+        let (remark, is_torn) = if cells < columns {
+            let is_needed = |role| [Client, Duration, End, Op, Start, Time, Type].contains(role);
+            (Remark::FewCells, self.roles[cells..].iter().any(is_needed))
+        } else if has_extra_cells {
             // Free text is plausible in a status, or in a column that does not matter (`Aside`,
             // `Unknown`).
             let may_end_with_text = matches!(self.roles.last(), Some(Aside | Status(_) | Unknown));
@@ -314,13 +347,14 @@ impl<'a> TableReader<'a> {
     /// warning.
     fn torn(&self, line: usize, expected: String) -> ParseError {
         match self.source().unfinished_line() {
-            Some(last) if last.line == line && self.row.len() <= self.names.len() => {
+            Some(last) if last.line == line && self.row.len() <= self.header.len() => {
                 ParseError::Unfinished(last, expected)
             }
             _ => Position::of_line(line).expected(expected),
         }
     }
 
+    /// Returns the file underneath the CSV reader, which knows how its last line ends.
     fn source(&self) -> &LineEnds<'a> {
         self.reader.get_ref().get_ref().1.get_ref()
     }
@@ -332,7 +366,7 @@ fn is_row_count(text: &str) -> bool {
     parts.is_some_and(|(count, _)| count.parse::<u64>().is_ok())
 }
 
-fn csv_error(error: csv::Error, above: usize) -> ParseError {
+fn csv_error(error: csv::Error, line_offset: usize) -> ParseError {
     if let csv::ErrorKind::Io(source) = error.kind()
         && let Some(inner) = source.get_ref()
         && inner.is::<LimitReached>()
@@ -340,7 +374,7 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
         return ParseError::Io(error.into());
     }
     let line = error.position().map_or(1, |at| at.line() as usize);
-    Position::of_line(above + line).expected(format!("a row of a table ({error})"))
+    Position::of_line(line_offset + line).expected(format!("a row of a table ({error})"))
 }
 
 /// Returns true if a key is a number with a leading zero or plus. It stays a text, because `007`
@@ -355,6 +389,7 @@ fn is_padded_key(cell: &str, role: Option<&Field>) -> bool {
     is_key && matches!(cell.as_bytes(), [b'0' | b'+', b'0'..=b'9', ..])
 }
 
+/// Parses a cell that is not empty. The `Invalid` marks a number that has probably lost digits.
 fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Option<Invalid>) {
     // Spreadsheets and data frames write 1 as `1.0` if the column has empty cells.
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
@@ -380,8 +415,9 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
         _ if is_nothing(cell) => return (Value::Null, None),
         _ => {}
     }
-    let begins = cell.as_bytes()[0];
-    if b"[{\"-0123456789tf".contains(&begins) {
+    // The `t` and `f` begin `true` and `false`.
+    let may_be_json = b"[{\"-0123456789tf".contains(&cell.as_bytes()[0]);
+    if may_be_json {
         let json = JsonReader::new(ByteReader::of_line(cell.as_bytes(), place));
         let mut json = json.keep_numbers(keeps_numbers);
         if let (Ok(value), Ok(true)) = (json.next_value(), json.has_ended()) {
@@ -403,7 +439,7 @@ impl RecordReader for TableReader<'_> {
                 Some(line) => break line,
             }
         };
-        // A single zero byte may belong to a value.
+        // A crash can leave a run of zero bytes in a file. A single one may belong to a value.
         if self.row.as_slice().contains("\0\0") {
             return Err(self.torn(
                 line,
@@ -414,7 +450,8 @@ impl RecordReader for TableReader<'_> {
         self.first_cell_max = self.first_cell_max.max(self.row[0].len());
 
         let (place, mut fields) = (Position::of_line(line), Vec::with_capacity(names.len()));
-        for (name, column) in self.names.iter().zip(1..) {
+        for (name, column) in self.header.iter().zip(1..) {
+            // A field refers to its name by an index into the caller's `names`.
             let name = intern_name(names, name.as_bytes(), column - 1);
             let cell = self.row.get(column - 1).unwrap_or_default().trim();
             if cell.is_empty() {
@@ -426,7 +463,7 @@ impl RecordReader for TableReader<'_> {
                 false => parse_cell(cell, place, self.keeps_numbers),
             };
             if value == Value::Null && !matches!(cell, "nil" | "null" | "None" | "NULL") {
-                self.nothing.get_or_insert_with(|| cell.to_owned());
+                self.nil_word.get_or_insert_with(|| cell.to_owned());
             }
             fields.push(RawField {
                 name,
@@ -443,7 +480,7 @@ impl RecordReader for TableReader<'_> {
     }
 
     fn note(&self) -> Option<String> {
-        let word = self.nothing.as_ref()?;
+        let word = self.nil_word.as_ref()?;
         Some(format!("`{word}` treated as nil"))
     }
 }

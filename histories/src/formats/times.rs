@@ -13,6 +13,17 @@
 //! |---|---|---|
 //! | `3` and `4` | 3,000,000,000 and 4,000,000,000 | 3 and 4 |
 //! | `3.5` and `4` | 3,500,000,000 and 4,000,000,000 | unchanged, and so read as nanoseconds |
+//!
+//! The file begins with functions for one written value, such as `parse_time`. `Clock` then
+//! collects the facts about all times of a log, such as their zone, and `settle` uses them for
+//! stage 2. The child modules infer what a log does not say:
+//!
+//! | module | infers |
+//! |---|---|
+//! | `durations` | the other end of a call that has one time and a duration |
+//! | `duration_unit`, `fit` | the unit of those durations |
+//! | `resolution` | the *tick* of the clock: the smallest step of its times |
+//! | `steps` | that the clock was set back during the test |
 
 mod duration_unit;
 mod durations;
@@ -84,8 +95,9 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
             }
             let (local, zone) = split_zone(text)?;
             let micros = datetime::parse_cell(local).or_else(|| datetime::parse_datetime(local))?;
-            // The parsers stop at microseconds, so add the nanoseconds.
-            let nanos = RawTime::from(micros) * 1_000 + billionths(fraction_of(local)) % 1_000;
+            // The parsers stop at microseconds, so add the last three of the nine decimals.
+            let extra_nanos = billionths(fraction_of(local)) % 1_000;
+            let nanos = RawTime::from(micros) * 1_000 + extra_nanos;
             Some(nanos - RawTime::from(zone_offset(zone).unwrap_or(0)) * UNIT)
         }
         // MongoDB's wrapped dates and numbers, or the seconds and nanoseconds of Rust and protocol
@@ -100,8 +112,8 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
                 found?.1.as_u64()
             };
             let (seconds, nanos) = (number("sec")?, number("nano").unwrap_or(0));
-            // The unit of such a time is the nanosecond, and the result is in billionths of the
-            // unit.
+            // Such a time counts as one whole number of nanoseconds: `{"secs":2,"nanos":3}` is read
+            // like `2000000003`.
             Some((RawTime::from(seconds) * 1_000_000_000 + RawTime::from(nanos)) * UNIT)
         }
         _ => None,
@@ -123,11 +135,13 @@ fn parse_decimal(text: &str) -> Option<RawTime> {
 
 /// The digits after the point of a number, or of the seconds of a date.
 fn fraction_of(text: &str) -> &str {
+    // Skip to the time of day, because a date such as `20.12.2026` has points too.
     let time = text.split_once(':').map_or(text, |(_, rest)| rest);
     let rest = time.split_once(['.', ',']).map_or("", |(_, rest)| rest);
     &rest[..rest.bytes().take_while(u8::is_ascii_digit).count()]
 }
 
+/// Converts the digits after a point: `25` gives 250,000,000.
 fn billionths(fraction: &str) -> RawTime {
     let digits = fraction
         .bytes()
@@ -180,15 +194,19 @@ fn zone_offset(zone: &str) -> Option<i64> {
     offset.or_else(by_name).map(datetime::utc_offset)
 }
 
-/// Returns true if `begin` is large enough for a time since 1970, and `number` is a time that is
-/// not before it.
+/// Returns true if `number` is the end of a call rather than its duration. A field such as
+/// `responseTime` may hold either. The number is an end if `begin` is a time since 1970, and the
+/// number is not below it.
 pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
     // Any recent time since 1970 is above this, even in seconds.
     begin >= Some(100_000_000 * UNIT) && parse_time(number) >= begin
 }
 
-/// Returns true if an end was never set, or means never: a time at or before the zero of its clock
-/// that lies before its start, or the largest integer.
+/// Returns true if an end is a placeholder for a call that never completed. Programs write two
+/// kinds:
+///
+/// - The largest integer.
+/// - Zero or less, such as `0`, `-1` or `1970-01-01`. This counts only if the start is later.
 pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
     // Filter cheaply first, because parsing every date twice would be slow.
     let is_candidate = match end {
@@ -206,7 +224,7 @@ pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
 
     // Compare as floats, because some programs round the largest integer.
     let is_largest = [i64::MAX as f64, u64::MAX as f64].contains(&((time / UNIT) as f64));
-    is_largest || time <= 0 && parse_time(start) > Some(time)
+    is_largest || (time <= 0 && parse_time(start) > Some(time))
 }
 
 /// The properties that the times of a file share.
@@ -214,9 +232,11 @@ pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
 pub(super) struct Clock {
     /// True if some time is not a plain whole number: it has a fraction, or is a date.
     has_fractions: bool,
-    /// The first date with slashes, and the first in which either number may be the month.
+    /// The first date with slashes.
     first_date: Option<String>,
+    /// The first date in which either number may be the month, such as `03/04/2026`.
     unclear_date: Option<String>,
+    /// The zone of the first date or time of day; empty if that names none.
     first_zone: Option<String>,
     /// True if some time is only a time of day, such as `23:59:58`.
     pub(super) lacks_dates: bool,
@@ -261,6 +281,7 @@ impl Clock {
             )));
         }
         self.check_date(local, place)?;
+        // A time of day counts from 0. The offset of its zone can move it into a second day.
         self.lacks_dates |= time < 2 * DAY;
         Ok(Some(time))
     }
@@ -268,34 +289,38 @@ impl Clock {
     /// Handles a log without dates that passes midnight. Returns a note if it has changed the
     /// times.
     ///
-    /// Take the times 23:58, 23:59 and 00:01. Within one day, they have a pause from 00:01 to
-    /// 23:58, which is implausible. So the log is taken to begin after its longest pause, and 00:01
-    /// moves to the next day. If no pause stands out, the result is an error.
+    /// Picture the times on a dial of 24 hours. The log is taken to begin after the largest gap on
+    /// that dial. Take 23:58, 23:59 and 00:01. The gap across midnight is 2 minutes, and the gap
+    /// from 00:01 to 23:58 is far larger. So the log begins at 23:58, and 00:01 moves to the next
+    /// day. If no gap stands out, the result is an error.
     pub(super) fn pass_midnight(&self, records: &mut [OpRecord]) -> ParseResult<Option<String>> {
+        const HOUR: RawTime = DAY / 24;
+
+        // The list stays empty for a log with dates.
         let undated = all_times(records).filter(|_| self.lacks_dates);
         let mut times: Vec<RawTime> = undated.map(|it| *it).collect();
         times.sort_unstable();
-        let Some((pause, first)) = times.windows(2).map(|it| (it[1] - it[0], it[1])).max() else {
+        let gaps_with_ends = times.windows(2).map(|it| (it[1] - it[0], it[1]));
+        let Some((largest_inner_gap, after_gap)) = gaps_with_ends.max() else {
             return Ok(None);
         };
+        let midnight_gap = DAY - (times[times.len() - 1] - times[0]);
 
-        // `night` is the pause around midnight: 2 minutes in the example. If it is the longest
-        // pause, the log lies within one day. It must last at least an hour for that, and six hours
-        // are always enough.
-        let night = DAY - (times[times.len() - 1] - times[0]);
-        let is_within_one_day = night >= pause.clamp(DAY / 24, DAY / 4);
+        // The log lies within one day if the gap across midnight is the largest, and at least an
+        // hour. A gap of six hours there is enough even if another is larger.
+        let is_within_one_day = midnight_gap >= largest_inner_gap.clamp(HOUR, 6 * HOUR);
         // Times that span more than two days are not just times of day.
-        let spans_days = night < -DAY;
+        let spans_days = midnight_gap < -DAY;
         if is_within_one_day || spans_days {
             return Ok(None);
         }
-        // The longest pause must stand out clearly, to be the time between the log's end and its
-        // start.
-        if pause < (2 * night).max(DAY / 24) {
+
+        // To mark the log's beginning, the inner gap must stand out clearly.
+        if largest_inner_gap < (2 * midnight_gap).max(HOUR) {
             let expected = "dates with the times, because these may pass midnight";
             return Err(records[0].place.expected(expected));
         }
-        for time in all_times(records).filter(|time| **time < first) {
+        for time in all_times(records).filter(|time| **time < after_gap) {
             *time += DAY;
         }
         let note = "the times have no dates, and were taken to pass midnight";
@@ -305,7 +330,8 @@ impl Clock {
     /// Refuses a log that spans several days if day and month can be confused in one of its dates.
     fn check_date(&mut self, time: &str, place: Position) -> ParseResult<()> {
         let date = time.split_whitespace().next().unwrap_or_default();
-        let mut parts = date.split('/').map(|part| part.parse().unwrap_or(99_u32));
+        const NO_MONTH: u32 = 99;
+        let mut parts = date.split('/').map(|part| part.parse().unwrap_or(NO_MONTH));
         let (Some(one), Some(two), Some(_)) = (parts.next(), parts.next(), parts.next()) else {
             return Ok(());
         };
@@ -325,6 +351,7 @@ impl Clock {
     /// fractions count as seconds, unless they are too large for that. Returns the new zero and the
     /// divisor.
     pub(super) fn normalize(&self, records: &mut [OpRecord]) -> (RawTime, RawTime) {
+        // If some times are negative, the earliest becomes the new zero.
         let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
         let latest = all_times(records).fold(zero, |most, it| most.max(*it));
         // Keep as many decimals as fit: `i64::MAX` is about 9.2e18.
@@ -363,7 +390,8 @@ pub(super) fn settle(
 
     parsed.decisions.time_scale = (zero, divisor);
     parsed.decisions.duration_scale = durations.scale;
-    // If all times are 15 ms apart, the clock may be that coarse, or the clients may just be paced.
+    // A *suspected step* is a tick that the times suggest, but do not prove. If all times are 15 ms
+    // apart, the clock may be that coarse, or the clients may just be paced.
     parsed.decisions.suspected_step = durations.suspected_step;
     // The *slack* is the most by which a time that was computed from a rounded duration may be off.
     // If the file has the ends, the computed times are the starts.

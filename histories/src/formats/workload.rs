@@ -15,9 +15,13 @@
 //! | `deposit`, `withdraw`, `balance` | a counter for each account |
 //! | `acquire`, `release` | a lock; a semaphore with `--initial N` or a field `semaphore` |
 //!
-//! The result is the workload in the history's header. Some operations fit several objects: `push`
-//! and `pop` may be those of a stack or a queue. The header then gets a placeholder from `CHOICES`,
-//! such as "a stack or a queue", which makes `verify` ask the user.
+//! The result is the `workload` in the history's header, a name such as `register` or `kv`. From
+//! that, `verify` chooses the specification. In this file, an `object` is a list of the standard
+//! names of an object's operations, and `functions` are the names that the history has.
+//!
+//! Some operations fit several objects: `push` and `pop` may be those of a stack or a queue. The
+//! header then gets a placeholder from `CHOICES`, such as "a stack or a queue", which makes
+//! `verify` ask the user.
 
 mod jepsen;
 
@@ -37,7 +41,9 @@ struct ValueShapes {
     reads_several: bool,
     /// True if an operation other than a read or a cas has several values.
     writes_several: bool,
+    /// True if some value is a map, as those of a bank are.
     has_maps: bool,
+    /// True if some transaction appends to a list.
     appends: bool,
     /// True if messages are sent and polled with their offsets.
     has_offsets: bool,
@@ -78,7 +84,8 @@ pub(super) fn guess(history: &mut History, hint: Option<&str>) {
     if let Some(choice) = choice
         && !is_lock_with_values(choice, history)
     {
-        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release.
+        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release, so they
+        // need no question. Test this first, because the renaming replaces these names.
         let is_gos_mutex = functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
         if choice.workload == A_LOCK {
             rename_all(history, objects::LOCK);
@@ -284,39 +291,50 @@ fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
     let names: Vec<String> = functions.iter().take(6).map(brief).collect();
     let more = if functions.len() > 6 { ", …" } else { "" };
     let names = names.join(", ") + more;
-    let since = |what: &str| format!("its operations are {what}");
+
+    // The first case that fits decides.
+    let because_they_are = |what: &str| format!("its operations are {what}");
 
     let (workload, because) = if is_redis_set {
-        ("set", since("those of Redis' sets"))
+        ("set", because_they_are("those of Redis' sets"))
     } else if functions.is_empty() {
         ("register", String::new())
     } else if shapes.has_offsets && all_of(objects::OFFSET_LOG) {
-        ("offset-log", since(&names))
+        ("offset-log", because_they_are(&names))
     } else if all_of(objects::UNIQUE_IDS) {
-        ("unique-ids", since(&names))
+        ("unique-ids", because_they_are(&names))
     } else if all_of(&["txn"]) {
-        let because = since("lists of micro-operations");
+        let because = because_they_are("lists of micro-operations");
         match shapes.appends {
             true => ("list-append", because),
             false => ("rw-register", because),
         }
     } else if all_of(&["transfer", "read"]) && shapes.has_maps {
-        ("bank", since("transfers and reads of all accounts"))
+        (
+            "bank",
+            because_they_are("transfers and reads of all accounts"),
+        )
     } else if all_of(&["read", "write", "cas"]) {
         match shapes.reads_several && !shapes.writes_several {
-            true => (SEVERAL, since("writes of one value and reads of several")),
-            false => ("register", since(&names)),
+            true => (
+                SEVERAL,
+                because_they_are("writes of one value and reads of several"),
+            ),
+            false => ("register", because_they_are(&names)),
         }
     } else if all_of(objects::RMW_REGISTER) && !all_of(objects::COUNTER) {
-        ("rmw-register", since(&names))
+        ("rmw-register", because_they_are(&names))
     } else if all_of(&["get", "put", "cas", "delete", "append"]) {
-        ("kv", since(&names))
+        ("kv", because_they_are(&names))
     } else if all_of(&["enqueue", "dequeue", "drain"]) && has("drain") {
-        ("total-queue", since("those of a queue that is drained"))
+        (
+            "total-queue",
+            because_they_are("those of a queue that is drained"),
+        )
     } else if all_of(&["add", "read"]) && shapes.reads_several {
-        ("set", since("add and reads of all elements"))
+        ("set", because_they_are("add and reads of all elements"))
     } else {
-        (names.as_str(), since(&names))
+        (names.as_str(), because_they_are(&names))
     };
     (workload.to_owned(), because)
 }
@@ -324,6 +342,9 @@ fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
 /// The workload of writes with one value and reads of several. The user has to name the object.
 pub const SEVERAL: &str = "writes of one value, reads of several";
 
+// The other placeholders in `CHOICES`.
+const STACK_OR_QUEUE: &str = "a stack or a queue";
+const QUEUE_OR_REGISTER: &str = "a queue or a register";
 const A_LOCK: &str = "a lock";
 const ACCOUNTS: &str = "accounts";
 
@@ -363,13 +384,13 @@ pub const CHOICES: [SpecChoice; 5] = [
         specs: &["set"],
     },
     SpecChoice {
-        workload: "a stack or a queue",
+        workload: STACK_OR_QUEUE,
         question: "does the value that was pushed last come out first, as from a stack, or last, \
             as from a queue?",
         specs: &["stack", "queue"],
     },
     SpecChoice {
-        workload: "a queue or a register",
+        workload: QUEUE_OR_REGISTER,
         question: "do put and get without a key use a queue, which returns each value once, or a \
                    register?",
         specs: &["queue", "total-queue", "register"],
@@ -392,25 +413,28 @@ pub const CHOICES: [SpecChoice; 5] = [
 fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static SpecChoice> {
     let names: BTreeSet<String> = functions.iter().map(|f| normalize(f)).collect();
     // True if the history has both operations, and no others but `peek`.
-    let are = |both: [&str; 2]| {
+    let are_only = |both: [&str; 2]| {
         both.iter().all(|f| names.contains(*f))
             && names.iter().all(|f| both.contains(&&**f) || f == "peek")
     };
-    // The position in `CHOICES`: 1 is a stack or a queue, 2 a queue or a register, 3 accounts, and
-    // 4 a lock.
-    let place = match () {
-        () if are(["push", "pop"]) || are(["append", "pop"]) => 1,
-        () if !has_keys && are(["put", "get"]) => 2,
+    let placeholder = if are_only(["push", "pop"]) || are_only(["append", "pop"]) {
+        STACK_OR_QUEUE
+    } else if !has_keys && are_only(["put", "get"]) {
+        QUEUE_OR_REGISTER
+    } else if are_only(["add", "balance"]) {
         // The import has already turned `deposit` and `withdraw` into `add`.
-        () if are(["add", "balance"]) => 3,
-        () if !names.is_empty() && names.iter().all(|f| f == "lock" || f == "unlock") => 4,
-        () => return None,
+        ACCOUNTS
+    } else if !names.is_empty() && names.iter().all(|f| f == "lock" || f == "unlock") {
+        A_LOCK
+    } else {
+        return None;
     };
-    CHOICES.get(place)
+    CHOICES.iter().find(|choice| choice.workload == placeholder)
 }
 
-/// Returns the first object that has all operations under synonyms or in another case. Returns
-/// `None` if an object has them exactly as they are.
+/// Returns the object to whose standard names the operations should be renamed: the first that has
+/// them all, under synonyms or in another case. Returns `None` if there is none, or if they already
+/// have the standard names of some object.
 fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     let functions = operation_names(history);
     // Without offsets, messages are those of a queue.

@@ -3,6 +3,15 @@
 //! A transaction is an operation `txn` whose value lists its micro-operations, as in Jepsen and
 //! Elle: `["append", key, value]`, `["w", key, value]` and `["r", key, null]`. In a completion, a
 //! read has the value that it returned. Every value is written only once.
+//!
+//! The generator simulates clients on a store. Each number of a script gives one client a *move*:
+//!
+//! - An idle client invokes a random transaction.
+//! - A client with an open transaction lets the store run its next step, as `advance` describes.
+//! - Once the store has finished, the client records `ok` or `fail`.
+//!
+//! Now and then, a transaction aborts, or ends with `info`. After `info`, the store may still go on
+//! with it in later moves.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +84,7 @@ pub fn history(shape: &Shape, script: &[u32]) -> History {
         shape,
         store: VersionStore::default(),
         clients: vec![None; clients as usize],
-        late: Vec::new(),
+        abandoned: Vec::new(),
         keys: keys.map(|key| (key, 0)).collect(),
         value_last: 0,
         log: EventLog::new(clients),
@@ -97,9 +106,10 @@ struct TxnSim<'a> {
     /// The open transaction of each client.
     clients: Vec<Option<GeneratedTxn>>,
     /// Transactions that ended with `info` and may still continue.
-    late: Vec<GeneratedTxn>,
+    abandoned: Vec<GeneratedTxn>,
     /// The keys in use, and the number of writes to each.
     keys: Vec<(i64, u32)>,
+    /// The last value that was given to a write.
     value_last: i64,
     log: EventLog,
 }
@@ -107,8 +117,10 @@ struct TxnSim<'a> {
 #[derive(Clone, Default)]
 struct GeneratedTxn {
     micros: Vec<GeneratedMicro>,
+    /// The number of micro-operations that the store has performed.
     done: usize,
-    began: u64,
+    /// The store's time when the transaction read its snapshot.
+    snapshot_time: u64,
     /// `Ok` or `Fail`, once the store has finished with the transaction.
     outcome: Option<Kind>,
 }
@@ -118,6 +130,7 @@ struct GeneratedMicro {
     key: i64,
     /// The value to write; `None` for a read.
     write: Option<i64>,
+    /// The result of a read, once it is performed.
     seen: Value,
 }
 
@@ -129,6 +142,7 @@ struct VersionStore {
 }
 
 impl VersionStore {
+    /// Returns the present value of a key, followed by the reader's `own` uncommitted writes.
     fn read(&self, object: Object, key: i64, own: &[i64]) -> Value {
         let written = self.keys.get(&key).into_iter().flatten();
         let mut values = written.map(|(_, it)| *it).chain(own.iter().copied());
@@ -144,53 +158,55 @@ impl VersionStore {
 
     fn is_changed(&self, key: i64, since: u64) -> bool {
         let last = self.keys.get(&key).and_then(|written| written.last());
-        last.is_some_and(|(at, _)| *at > since)
+        last.is_some_and(|(time, _)| *time > since)
     }
 }
 
 impl TxnSim<'_> {
-    fn step(&mut self, at: usize, choice: u32) {
-        let Some(mut call) = self.clients[at].take() else {
-            return self.begin(at, choice);
+    fn step(&mut self, client: usize, choice: u32) {
+        let Some(mut txn) = self.clients[client].take() else {
+            return self.begin(client, choice);
         };
         // End with `info`, or report the outcome, or go on. In about one move in 11, an unfinished
         // transaction aborts.
         if is_lost(self.shape.info_one_in, choice) {
-            self.record(at, Kind::Info, &call);
-            self.late.push(call);
-        } else if call.outcome.is_some() || choice % 11 == 1 {
-            self.record(at, call.outcome.unwrap_or(Kind::Fail), &call);
+            self.record(client, Kind::Info, &txn);
+            self.abandoned.push(txn);
+        } else if txn.outcome.is_some() || choice % 11 == 1 {
+            self.record(client, txn.outcome.unwrap_or(Kind::Fail), &txn);
         } else {
-            self.advance(&mut call);
-            self.clients[at] = Some(call);
+            self.advance(&mut txn);
+            self.clients[client] = Some(txn);
         }
     }
 
     /// Begins a transaction, or continues one with an unknown outcome.
-    fn begin(&mut self, at: usize, choice: u32) {
+    fn begin(&mut self, client: usize, choice: u32) {
         // In about one move in 7, continue a transaction that ended with `info`. If the store has
         // finished with it, it is dropped, because no client waits for its outcome.
-        if choice % 7 == 1 && !self.late.is_empty() {
-            let place = choice as usize % self.late.len();
-            let mut call = self.late.swap_remove(place);
-            if call.outcome.is_none() {
-                self.advance(&mut call);
-                self.late.push(call);
+        if choice % 7 == 1 && !self.abandoned.is_empty() {
+            let place = choice as usize % self.abandoned.len();
+            let mut txn = self.abandoned.swap_remove(place);
+            if txn.outcome.is_none() {
+                self.advance(&mut txn);
+                self.abandoned.push(txn);
             }
             return;
         }
-        let call = self.draw_txn(choice);
-        self.record(at, Kind::Invoke, &call);
-        self.clients[at] = Some(call);
+        let txn = self.draw_txn(choice);
+        self.record(client, Kind::Invoke, &txn);
+        self.clients[client] = Some(txn);
     }
 
     fn draw_txn(&mut self, choice: u32) -> GeneratedTxn {
         let length = 1 + choice % self.shape.length_max.max(1);
         // The choice seeds a linear congruential generator, which draws each micro-operation.
-        let mut rest = u64::from(choice / self.shape.length_max.max(1));
+        let mut rng_state = u64::from(choice / self.shape.length_max.max(1));
         let micros = (0..length).map(|_| {
-            rest = rest.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let drawn = (rest >> 33) as usize;
+            rng_state = rng_state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            let drawn = (rng_state >> 33) as usize;
             let slot = drawn / 2 % self.keys.len();
             let key = self.keys[slot].0;
             let write = drawn.is_multiple_of(2).then(|| self.next_write(slot));
@@ -213,61 +229,64 @@ impl TxnSim<'_> {
         self.value_last
     }
 
-    /// Runs the next step of a transaction at the store.
-    fn advance(&mut self, call: &mut GeneratedTxn) {
-        let began = call.began;
-        let is_stale =
-            |it: &GeneratedMicro| it.write.is_some() && self.store.is_changed(it.key, began);
+    /// Runs the next step of a transaction at the store. A serializable transaction takes one step.
+    /// One with a snapshot takes two: it reads, and later commits. Without isolation, each
+    /// micro-operation is a step.
+    fn advance(&mut self, txn: &mut GeneratedTxn) {
+        let snapshot_time = txn.snapshot_time;
+        let has_conflict = |it: &GeneratedMicro| {
+            it.write.is_some() && self.store.is_changed(it.key, snapshot_time)
+        };
         match self.shape.isolation {
             Isolation::StrictSerializable => {
-                self.read_snapshot(call);
-                self.commit(call);
+                self.read_snapshot(txn);
+                self.commit(txn);
             }
-            Isolation::None => self.perform_next(call),
-            _ if call.done == 0 => self.read_snapshot(call),
-            Isolation::Snapshot if call.micros.iter().any(is_stale) => {
-                call.outcome = Some(Kind::Fail)
+            Isolation::None => self.perform_next(txn),
+            _ if txn.done == 0 => self.read_snapshot(txn),
+            Isolation::Snapshot if txn.micros.iter().any(has_conflict) => {
+                txn.outcome = Some(Kind::Fail)
             }
-            Isolation::Snapshot | Isolation::SnapshotUnchecked => self.commit(call),
+            Isolation::Snapshot | Isolation::SnapshotUnchecked => self.commit(txn),
         }
     }
 
     /// Reads a snapshot, plus the transaction's own writes.
-    fn read_snapshot(&self, call: &mut GeneratedTxn) {
-        call.began = self.store.now;
-        for at in 0..call.micros.len() {
-            let GeneratedMicro { key, write, .. } = call.micros[at];
-            let before = call.micros[..at].iter().filter(|micro| micro.key == key);
+    fn read_snapshot(&self, txn: &mut GeneratedTxn) {
+        txn.snapshot_time = self.store.now;
+        for index in 0..txn.micros.len() {
+            let GeneratedMicro { key, write, .. } = txn.micros[index];
+            let before = txn.micros[..index].iter().filter(|micro| micro.key == key);
             let own: Vec<i64> = before.filter_map(|micro| micro.write).collect();
             if write.is_none() {
-                call.micros[at].seen = self.store.read(self.shape.object, key, &own);
+                txn.micros[index].seen = self.store.read(self.shape.object, key, &own);
             }
         }
-        call.done = call.micros.len();
+        txn.done = txn.micros.len();
     }
 
-    fn commit(&mut self, call: &mut GeneratedTxn) {
+    fn commit(&mut self, txn: &mut GeneratedTxn) {
         self.store.now += 1;
-        for micro in &call.micros {
+        for micro in &txn.micros {
             if let Some(value) = micro.write {
                 self.store.write(micro.key, value);
             }
         }
-        call.outcome = Some(Kind::Ok);
+        txn.outcome = Some(Kind::Ok);
     }
 
-    fn perform_next(&mut self, call: &mut GeneratedTxn) {
-        let micro = &mut call.micros[call.done];
+    fn perform_next(&mut self, txn: &mut GeneratedTxn) {
+        let micro = &mut txn.micros[txn.done];
         self.store.now += 1;
         match micro.write {
             Some(value) => self.store.write(micro.key, value),
             None => micro.seen = self.store.read(self.shape.object, micro.key, &[]),
         }
-        call.done += 1;
-        call.outcome = (call.done == call.micros.len()).then_some(Kind::Ok);
+        txn.done += 1;
+        txn.outcome = (txn.done == txn.micros.len()).then_some(Kind::Ok);
     }
 
-    fn record(&mut self, at: usize, kind: Kind, call: &GeneratedTxn) {
+    fn record(&mut self, client: usize, kind: Kind, txn: &GeneratedTxn) {
         let word = match self.shape.object {
             Object::Lists => "append",
             Object::Registers => "w",
@@ -280,8 +299,8 @@ impl TxnSim<'_> {
             };
             Value::List(vec![f.into(), micro.key.into(), value])
         };
-        let micros = Value::List(call.micros.iter().map(to_value).collect());
-        self.log.record(at, kind, "txn", None, micros);
+        let micros = Value::List(txn.micros.iter().map(to_value).collect());
+        self.log.record(client, kind, "txn", None, micros);
     }
 }
 
@@ -291,7 +310,7 @@ mod tests {
 
     fn script(length: u32) -> Vec<u32> {
         (0..length)
-            .map(|at| at.wrapping_mul(2_654_435_761) >> 3)
+            .map(|index| index.wrapping_mul(2_654_435_761) >> 3)
             .collect()
     }
 

@@ -2,7 +2,11 @@
 //!
 //! A packed event takes 32 bytes, so that large histories fit into memory. Keys, errors, large
 //! values and the names of operations and nodes are stored in lists, and the event holds their
-//! positions.
+//! positions in those lists.
+//!
+//! Only the events of clients are packed. An event of the nemesis stays whole, in the `outline`,
+//! and has a placeholder among the packed events. So a packed event's position there is also its
+//! position in the history.
 
 use std::sync::Arc;
 
@@ -22,9 +26,11 @@ pub(crate) struct Packer {
     /// The history without the clients' events: the header and the events of the nemesis.
     pub(crate) outline: History,
     lists: PackedLists,
+    /// Pairs each completion with its invocation.
     pairing: Pairing,
-    key_places: FxHashMap<Value, u32>,
-    error_places: FxHashMap<String, u32>,
+    /// The position of each key and each error in `lists`.
+    key_positions: FxHashMap<Value, u32>,
+    error_positions: FxHashMap<String, u32>,
     key_forms: NumberForms,
     value_forms: NumberForms,
     /// The memory of the listed keys, values and errors, and of the faults.
@@ -55,8 +61,8 @@ impl EventParts<'_> {
     }
 }
 
-/// The forms in which numbers occur: as numbers, or as texts. A history with both gets a warning
-/// that needs all its values, so it is not packed.
+/// The forms in which numbers occur: as `7`, or as `"7"`. The user must be warned of a history
+/// with both. That warning needs all its values, so such a history is not packed.
 #[derive(Default)]
 struct NumberForms {
     has_number: bool,
@@ -90,8 +96,8 @@ impl Packer {
                 ..PackedLists::default()
             },
             pairing: Pairing::default(),
-            key_places: FxHashMap::default(),
-            error_places: FxHashMap::default(),
+            key_positions: FxHashMap::default(),
+            error_positions: FxHashMap::default(),
             key_forms: NumberForms::default(),
             value_forms: NumberForms::default(),
             listed_bytes: 0,
@@ -100,12 +106,12 @@ impl Packer {
 
     /// Packs and adds the event of a line.
     pub(crate) fn push(&mut self, event: Event, line: usize) -> Option<()> {
-        let place = self.lists.events.len() as u64;
-        if place == 0 {
+        let position = self.lists.events.len() as u64;
+        if position == 0 {
             self.lists.first_index = event.index;
         }
         // Packed events store no index, so the indices must be consecutive.
-        if event.index.checked_sub(self.lists.first_index) != Some(place) {
+        if event.index.checked_sub(self.lists.first_index) != Some(position) {
             return None;
         }
 
@@ -141,25 +147,26 @@ impl Packer {
         mut process_of: impl FnMut(usize, &PackedEvent) -> Process,
     ) -> Option<()> {
         self.lists.events = events;
-        for place in 0..self.lists.events.len() {
-            self.assign(place, process_of(place, &self.lists.events[place]))?;
+        for position in 0..self.lists.events.len() {
+            self.assign(position, process_of(position, &self.lists.events[position]))?;
         }
         Some(())
     }
 
-    /// Gives an event its process, and pairs it with its invocation.
+    /// Gives an event its process, and pairs it with its invocation. Returns `None` if the two
+    /// differ in their operation or their key.
     #[inline]
-    fn assign(&mut self, place: usize, process: Process) -> Option<()> {
+    fn assign(&mut self, position: usize, process: Process) -> Option<()> {
         let Process::Client(process) = process else {
             return Some(());
         };
 
         let events = &mut self.lists.events;
-        let event = events[place];
-        events[place].process = process.try_into().ok()?;
+        let event = events[position];
+        events[position].process = process.try_into().ok()?;
         let invoked = self
             .pairing
-            .add(place.try_into().ok()?, process, event.kind)
+            .add(position.try_into().ok()?, process, event.kind)
             .ok()?;
 
         let invocation = events[invoked as usize];
@@ -186,8 +193,9 @@ impl Packer {
         placeholder
     }
 
+    /// Packs a client's event without adding it to the history. Its process is 0 until it is added.
     pub(crate) fn pack(&mut self, event: &EventParts<'_>) -> Option<PackedEvent> {
-        let key = event.key.map_or(0, |key| self.place_of_key(key));
+        let key = event.key.map_or(0, |key| self.intern_key(key));
         self.value_forms.note(event.value);
         if self.key_forms.are_mixed() || self.value_forms.are_mixed() {
             return None;
@@ -198,16 +206,16 @@ impl Packer {
             time: event.time,
             process: 0,
             key,
-            error: event.error.map_or(0, |error| self.place_of_error(error)),
+            error: event.error.map_or(0, |error| self.intern_error(error)),
             value,
             form,
             kind: event.kind,
-            function: place_among(
+            function: intern_in_short_list(
                 &mut self.lists.functions,
                 |f| f == event.f,
                 || event.f.to_owned(),
             )?,
-            node: place_among(
+            node: intern_in_short_list(
                 &mut self.lists.nodes,
                 |node| node.as_deref() == event.node,
                 || event.node.map(str::to_owned),
@@ -215,32 +223,34 @@ impl Packer {
         })
     }
 
-    fn place_of_key(&mut self, key: &Value) -> u32 {
-        if let Some(&place) = self.key_places.get(key) {
-            return place;
+    fn intern_key(&mut self, key: &Value) -> u32 {
+        if let Some(&position) = self.key_positions.get(key) {
+            return position;
         }
 
-        let place = self.lists.keys.len() as u32;
+        let position = self.lists.keys.len() as u32;
         self.key_forms.note(key);
         self.lists.keys.push(Some(key.clone()));
-        self.key_places.insert(key.clone(), place);
+        self.key_positions.insert(key.clone(), position);
         // The key is stored twice: in the list, and in the map of positions.
         self.listed_bytes += 2 * memory_of(key);
-        place
+        position
     }
 
-    fn place_of_error(&mut self, error: &str) -> u32 {
-        if let Some(&place) = self.error_places.get(error) {
-            return place;
+    fn intern_error(&mut self, error: &str) -> u32 {
+        if let Some(&position) = self.error_positions.get(error) {
+            return position;
         }
 
-        let place = self.lists.errors.len() as u32;
+        let position = self.lists.errors.len() as u32;
         self.lists.errors.push(Some(error.to_owned()));
-        self.error_places.insert(error.to_owned(), place);
+        self.error_positions.insert(error.to_owned(), position);
         self.listed_bytes += 2 * (size_of::<String>() + error.len());
-        place
+        position
     }
 
+    /// Packs a value into 64 bits: nil, an integer and a pair of small integers directly, and any
+    /// other value as its position in a list.
     fn pack_value(&mut self, value: &Value) -> (ValueForm, [u32; 2]) {
         match *value {
             Value::Null => (ValueForm::Null, [0; 2]),
@@ -272,7 +282,7 @@ impl Packer {
         &mut self.lists.functions
     }
 
-    /// The operation, the key and the value of an event, in a form that can be compared.
+    /// The kind, the operation, the key and the value of an event, in a form that can be compared.
     pub(crate) fn content_of(&self, event: &PackedEvent) -> impl Ord + use<'_> {
         let (inline, listed) = match event.form {
             ValueForm::Listed => ([0; 2], Some(&self.lists.values[event.value[0] as usize])),
@@ -306,6 +316,7 @@ impl Packer {
     }
 }
 
+/// Estimates the bytes that a value takes, with those on the heap.
 fn memory_of(value: &Value) -> usize {
     /// A node of a `BTreeMap` has room for this many entries, even if it holds only one.
     const ENTRIES_MIN: usize = 11;
@@ -332,14 +343,14 @@ fn two_small_ints(value: &Value) -> Option<[u32; 2]> {
 
 /// Returns the position of an item in a short list, and adds the item if it is new. Returns `None`
 /// if the list is full.
-fn place_among<T>(
+fn intern_in_short_list<T>(
     list: &mut Vec<T>,
     is_it: impl Fn(&T) -> bool,
     new: impl FnOnce() -> T,
 ) -> Option<u8> {
-    let place = list.iter().position(is_it).unwrap_or_else(|| {
+    let position = list.iter().position(is_it).unwrap_or_else(|| {
         list.push(new());
         list.len() - 1
     });
-    place.try_into().ok()
+    position.try_into().ok()
 }

@@ -1,7 +1,23 @@
-//! Collects transactions one by one, from a history or straight from a file.
+//! Builds `Transactions`, the compact form in which the checker reads a history of transactions.
+//!
+//! The micro-operations of all transactions, their reads and writes, are in one list. A *place* is
+//! a position in that list. Values are interned as `Atom`s, and keys and processes are numbered
+//! from 0.
+//!
+//! `add_operation` adds a transaction from its two events. A reader that parses a file without
+//! building events takes the same steps itself:
+//!
+//! 1. At the invocation, it calls `begin`, and then `add_read` or `add_write` for each
+//!    micro-operation.
+//! 2. At the completion, it calls `end`, and gives each read its result. That takes `saw_value`, or
+//!    `push_element` for each element of a list and then `saw_list`.
 //!
 //! Most reads of a list return a prefix of what later reads return. To save memory, each key
-//! therefore stores the longest list that was read from it, and a read stores only its length.
+//! therefore stores the longest list that was read from it, and a read stores only its length. If
+//! the longest is `[1, 2, 3]`, a read of `[1, 2]` is stored as 2. Only a read such as `[1, 3]` gets
+//! its own copy, in `others`.
+//!
+//! The text of an error follows the word "expected" in the message for the user.
 
 use rustc_hash::FxHashMap;
 
@@ -14,20 +30,24 @@ const EXPECTED: &str = "`txn` with a list of [\"r\", key, null or value], [\"w\"
                         [\"append\", key, value]";
 
 pub(super) struct TxnBuilder {
+    /// The transactions so far.
     pub(super) all: Transactions,
+    /// The number of each key, by its name.
     keys: FxHashMap<Atom, u32>,
+    /// The number of each client, by its process in the history.
     processes: FxHashMap<u64, u32>,
+    /// True if the initial value is nil or `[]`, which appends require.
     is_empty_at_first: bool,
     /// True if the order of events is real time, so that a completion precedes later invocations.
     is_in_time: bool,
 }
 
-/// A list whose elements are being added. `other` is set once it differs from the key's longest
-/// list.
+/// The result of a read of a list, while its elements are being added.
 #[derive(Default)]
 pub(super) struct ListRead {
     length: usize,
-    other: Option<Vec<Atom>>,
+    /// The elements so far, once they differ from the key's longest list.
+    own_copy: Option<Vec<Atom>>,
 }
 
 impl TxnBuilder {
@@ -78,56 +98,65 @@ impl TxnBuilder {
             }
             self.end(txn, completion.kind, completion.index);
         }
-        for (place, micro) in invoked.iter().enumerate() {
-            self.add_micro(micro, completed.map(|completed| &completed[place]))?;
+        for (index, micro) in invoked.iter().enumerate() {
+            self.add_micro(micro, completed.map(|completed| &completed[index]))?;
         }
         Ok(())
     }
 
+    /// Adds a micro-operation, given as in the invocation and, if that succeeded, as in the
+    /// completion.
     fn add_micro(&mut self, invoked: &Value, completed: Option<&Value>) -> Result<(), String> {
-        let (f, name, value) = split_micro(invoked).ok_or(EXPECTED)?;
+        let (f, key_name, value) = split_micro(invoked).ok_or(EXPECTED)?;
         // A completion must repeat the name and the key of each micro-operation.
-        let seen = match completed.map(|completed| (completed, split_micro(completed))) {
+        let result = match completed.map(|completed| (completed, split_micro(completed))) {
             None => None,
-            Some((_, Some((same, of, seen)))) if (same, of) == (f, name) => Some(seen),
+            Some((_, Some((its_f, its_key, result)))) if (its_f, its_key) == (f, key_name) => {
+                Some(result)
+            }
             Some((completed, _)) => {
                 return Err(format!("a completion of {invoked}, found {completed}"));
             }
         };
-        let name = self.all.atoms.intern(name);
-        let key = self.intern_key(name);
-        let holds = match f {
+
+        let key_atom = self.all.atoms.intern(key_name);
+        let key = self.intern_key(key_atom);
+        let key_type = match f {
             "r" => {
-                let place = self.add_read(key);
-                match seen {
-                    None => {}
-                    Some(Value::List(list)) => {
-                        let mut reading = ListRead::default();
-                        for value in list {
-                            let atom = self.all.atoms.intern(value);
-                            self.push_element(key, &mut reading, atom);
-                        }
-                        self.saw_list(place, reading);
-                    }
-                    Some(value) => {
-                        let atom = self.all.atoms.intern(value);
-                        self.saw_value(place, atom);
-                    }
-                }
+                self.add_read_with_result(key, result);
                 return Ok(());
             }
             "w" => KeyType::Register,
             "append" => KeyType::List,
             _ => return Err(EXPECTED.to_owned()),
         };
-        if seen.is_some_and(|seen| seen != value) {
+        if result.is_some_and(|result| result != value) {
             return Err(format!("a completion of {invoked} with the same value"));
         }
         let value = self.all.atoms.intern(value);
-        self.add_write(key, value, holds)
+        self.add_write(key, value, key_type)
     }
 
-    /// Begins a transaction. Its micro-operations must follow immediately.
+    fn add_read_with_result(&mut self, key: u32, result: Option<&Value>) {
+        let place = self.add_read(key);
+        match result {
+            None => {}
+            Some(Value::List(list)) => {
+                let mut reading = ListRead::default();
+                for value in list {
+                    let atom = self.all.atoms.intern(value);
+                    self.push_element(key, &mut reading, atom);
+                }
+                self.saw_list(place, reading);
+            }
+            Some(value) => {
+                let atom = self.all.atoms.intern(value);
+                self.saw_value(place, atom);
+            }
+        }
+    }
+
+    /// Begins a transaction, and returns its number. Its micro-operations must follow immediately.
     pub(super) fn begin(&mut self, process: u64, invoked: u64) -> u32 {
         let clients = &mut self.all.clients;
         let process = *self.processes.entry(process).or_insert_with(|| {
@@ -172,14 +201,14 @@ impl TxnBuilder {
         &mut self,
         key: u32,
         value: Atom,
-        holds: KeyType,
+        key_type: KeyType,
     ) -> Result<(), String> {
-        if holds == KeyType::List && !self.is_empty_at_first {
+        if key_type == KeyType::List && !self.is_empty_at_first {
             return Err("lists to be empty at first: an initial value of null or []".to_owned());
         }
-        let known = &mut self.all.keys[key as usize].holds;
+        let known_type = &mut self.all.keys[key as usize].holds;
         // A key is either a register or a list, so it cannot have both writes and appends.
-        if *known.get_or_insert(holds) != holds {
+        if *known_type.get_or_insert(key_type) != key_type {
             let name = self.all.name(key);
             return Err(format!("key {name} to be written or appended to"));
         }
@@ -188,13 +217,14 @@ impl TxnBuilder {
         Ok(())
     }
 
-    /// Adds a read without a result.
+    /// Adds a read without a result, and returns its place.
     pub(super) fn add_read(&mut self, key: u32) -> u32 {
         let (tag, value) = (MicroTag::Reads, Atom::NIL);
         self.all.micros.push(Micro { key, tag, value });
         self.all.micros.len() as u32 - 1
     }
 
+    /// Gives the read at `place` a result that is no list.
     pub(super) fn saw_value(&mut self, place: u32, value: Atom) {
         let tag = match value {
             Atom::NIL => MicroTag::SawNothing,
@@ -213,23 +243,24 @@ impl TxnBuilder {
     #[inline]
     pub(super) fn push_element(&mut self, key: u32, reading: &mut ListRead, atom: Atom) {
         let longest = &mut self.all.keys[key as usize].longest;
-        match (&mut reading.other, longest.get(reading.length)) {
-            (Some(other), _) => other.push(atom),
+        match (&mut reading.own_copy, longest.get(reading.length)) {
+            (Some(own_copy), _) => own_copy.push(atom),
             (None, Some(&known)) if known == atom => {}
             (None, None) => longest.push(atom),
-            (other, Some(_)) => {
+            (own_copy, Some(_)) => {
                 let begins = longest[..reading.length].iter().copied();
-                *other = Some(begins.chain([atom]).collect());
+                *own_copy = Some(begins.chain([atom]).collect());
             }
         }
         reading.length += 1;
     }
 
+    /// Gives the read at `place` the list that `push_element` has collected.
     pub(super) fn saw_list(&mut self, place: u32, reading: ListRead) {
-        let (tag, number) = match reading.other {
+        let (tag, number) = match reading.own_copy {
             None => (MicroTag::SawBeginning, reading.length),
-            Some(other) => {
-                self.all.others.push(other.into());
+            Some(own_copy) => {
+                self.all.others.push(own_copy.into());
                 (MicroTag::SawOther, self.all.others.len() - 1)
             }
         };
@@ -241,8 +272,9 @@ impl TxnBuilder {
         self.all.atoms.intern(value)
     }
 
-    /// Returns all transactions. Only at the end is it clear whether keys that were only read have
-    /// lists.
+    /// Returns all transactions. A read of `[1, 2]` may be of a list, or of a register whose value
+    /// is a list. Only the key's writes tell, so this is decided here. A key without writes is a
+    /// list.
     pub(super) fn finish(mut self) -> Transactions {
         for place in 0..self.all.micros.len() as u32 {
             let Micro { key, tag, .. } = self.all.micros[place as usize];

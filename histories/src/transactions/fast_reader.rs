@@ -10,7 +10,16 @@
 //! to their own reader.
 //!
 //! The general readers understand the same files and more. This one has no errors of its own: it
-//! gives up on any unusual line, and leaves the file to them.
+//! gives up on any unusual line, and leaves the file to them. A method that returns an `Option`
+//! gives up with `None`.
+//!
+//! | type | job |
+//! |---|---|
+//! | `LineCursor` | splits a line into names, numbers and brackets, in EDN and JSON alike |
+//! | `FastReader` | pairs invocations with completions, and passes them to a `TxnBuilder` |
+//! | `LineOrder` | gives up if the lines are not in the real order of their events |
+//!
+//! A *micro-operation* is one step of a transaction, such as `[:append :y 2]`.
 
 use std::io::{self, BufRead};
 
@@ -29,6 +38,7 @@ pub(super) fn read(
     format: Format,
 ) -> io::Result<Option<(Header, Transactions)>> {
     let mut line = Vec::new();
+    // Only `Jsonl`, Tribunal's own format, begins with a header.
     let header = match format {
         Format::Jsonl => {
             source.read_until(b'\n', &mut line)?;
@@ -45,6 +55,7 @@ pub(super) fn read(
         _ => return Ok(None),
     };
     let is_own_format = header.is_some();
+    // Assume registers, until the keys show appends.
     let mut header = header.unwrap_or_else(|| Header::new("rw-register"));
     let mut reader = FastReader {
         builder: TxnBuilder::new(&header),
@@ -53,8 +64,9 @@ pub(super) fn read(
         order: LineOrder::default(),
         clients: FxHashMap::default(),
     };
+
     loop {
-        // Most lines are complete in the buffer.
+        // Most lines are complete in the buffer, and need no copy.
         let buffer = source.fill_buf()?;
         if let Some(end) = memchr::memchr(b'\n', buffer) {
             if reader.read_line(&buffer[..=end]).is_none() {
@@ -72,6 +84,7 @@ pub(super) fn read(
             return Ok(None);
         }
     }
+
     let is_appended = |key: &Key| key.holds == Some(KeyType::List);
     if !is_own_format && reader.builder.all.keys.iter().any(is_appended) {
         header.workload = "list-append".to_owned();
@@ -89,8 +102,10 @@ struct FastReader {
     /// other formats, events are numbered by their position, and an `:index` only serves
     /// `LineOrder` as evidence.
     is_own_format: bool,
+    /// The lowest index that the next event may have.
     index_next: u64,
     order: LineOrder,
+    /// For each client, whether it has a transaction open.
     clients: FxHashMap<u64, ProcessState>,
 }
 
@@ -112,7 +127,7 @@ impl LineOrder {
     /// Adds a line. Returns `None` if the lines must be sorted.
     fn add(&mut self, fields: &LineFields) -> Option<()> {
         // The lines of the nemesis do not count.
-        let Some(client) = fields.process? else {
+        let Author::Client(client) = fields.process? else {
             return Some(());
         };
         let is_rising = fields
@@ -134,11 +149,17 @@ impl LineOrder {
     }
 }
 
-/// The fields of a line, without the value.
+/// The `process` of a line.
+#[derive(Clone, Copy, PartialEq)]
+enum Author {
+    Client(u64),
+    Nemesis,
+}
+
+/// The fields of a line that have been read so far, without the value.
 #[derive(Default)]
 struct LineFields {
-    /// The client, once the field is read; `Some(None)` for the nemesis.
-    process: Option<Option<u64>>,
+    process: Option<Author>,
     kind: Option<Kind>,
     is_txn: bool,
     index: Option<i64>,
@@ -146,7 +167,7 @@ struct LineFields {
 }
 
 impl FastReader {
-    /// Parses one event. Like the other methods, returns `None` to give up on the file.
+    /// Parses one event. The line must end with a newline.
     fn read_line(&mut self, line: &[u8]) -> Option<()> {
         let mut text = LineCursor { bytes: line, at: 0 };
         if text.peek() == b'\n' {
@@ -184,7 +205,7 @@ impl FastReader {
                     text.skip_value()?
                 }
                 // The nemesis may have any field. On a client's line, an unknown field may matter.
-                _ if fields.process == Some(None) => text.skip_value()?,
+                _ if fields.process == Some(Author::Nemesis) => text.skip_value()?,
                 _ => return None,
             }
         }
@@ -211,7 +232,7 @@ impl FastReader {
             return None;
         }
         self.index_next = index + 1;
-        let Some(process) = fields.process? else {
+        let Author::Client(process) = fields.process? else {
             return text.skip_value();
         };
         if !fields.is_txn {
@@ -223,6 +244,7 @@ impl FastReader {
                 *client = ProcessState::Open(self.builder.begin(process, index));
                 self.read_invocation(text)
             }
+            // An invocation by a client that is not idle, or a completion without an invocation.
             (Kind::Invoke, _) | (_, ProcessState::Idle | ProcessState::Retired(_)) => None,
             (kind, ProcessState::Open(txn)) => {
                 self.builder.end(txn, kind, index);
@@ -268,6 +290,7 @@ impl FastReader {
     /// Parses the micro-operations of a completion, with the results of reads.
     fn read_completion(&mut self, txn: u32, text: &mut LineCursor<'_>) -> Option<()> {
         text.expect(b'[')?;
+        // The positions of the invocation's micro-operations, among those of all transactions.
         let mut places = self.builder.all.micros_of(txn);
         while text.peek() != b']' {
             let place = places.next()?;
@@ -283,6 +306,7 @@ impl FastReader {
             if is_write == (f == b"r") {
                 return None;
             }
+            // A write must repeat its value. A read returns a list, or a single value.
             match text.peek() {
                 _ if is_write => (text.atom(&mut self.builder)? == asked.value).then_some(())?,
                 b'[' => {
@@ -308,8 +332,9 @@ impl FastReader {
 }
 
 /// Returns the client (`None` for the nemesis) and the index of a line that this reader has
-/// accepted. The index is `position` if events have no index of their own. Returns `None` for a
-/// blank line.
+/// accepted. Returns `None` for a blank line. In Tribunal's own format, `position` is `None`, and
+/// the index comes from the line. In other formats, the caller counts the events, and passes the
+/// index as `position`.
 ///
 /// The module `excerpt` calls this to find the lines of the transactions in a report.
 pub(super) fn identify(line: &[u8], position: Option<u64>) -> Option<(Option<u64>, u64)> {
@@ -317,26 +342,31 @@ pub(super) fn identify(line: &[u8], position: Option<u64>) -> Option<(Option<u64
     let mut text = LineCursor { bytes: line, at: 0 };
     text.open_record()?;
 
-    let (mut client, mut index) = (None, position);
-    while client.is_none() || index.is_none() {
+    let (mut author, mut index) = (None, position);
+    while author.is_none() || index.is_none() {
         match text.name()? {
-            b"process" => client = Some(text.process()?),
+            b"process" => author = Some(text.process()?),
             b"index" => index = position.or(text.int()?.try_into().ok()),
             _ => text.skip_value()?,
         }
     }
-    client.zip(index)
+
+    let client = match author? {
+        Author::Client(client) => Some(client),
+        Author::Nemesis => None,
+    };
+    Some((client, index?))
 }
 
-/// The rest of a line, including its newline.
+/// A position in a line. The line ends with a newline, at which every loop over its bytes stops.
 struct LineCursor<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl<'a> LineCursor<'a> {
-    /// Returns the next byte that is not blank. Commas are blank, as in EDN. The final newline
-    /// stops the loop.
+    /// Returns the next byte that is not blank. Commas are blank, as in EDN, so JSON needs no
+    /// further rule for them.
     #[inline]
     fn peek(&mut self) -> u8 {
         while let b' ' | b',' | b'\t' | b'\r' = self.bytes[self.at] {
@@ -378,7 +408,8 @@ impl<'a> LineCursor<'a> {
         while let b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' = self.bytes[self.at] {
             self.at += 1;
         }
-        self.is_over().then_some(&self.bytes[begin..self.at])
+        self.is_at_token_end()
+            .then_some(&self.bytes[begin..self.at])
     }
 
     /// Reads a string without a backslash.
@@ -392,7 +423,7 @@ impl<'a> LineCursor<'a> {
 
     /// Returns true if a word or number ends here.
     #[inline]
-    fn is_over(&self) -> bool {
+    fn is_at_token_end(&self) -> bool {
         matches!(
             self.bytes[self.at],
             b' ' | b',' | b']' | b'}' | b'\t' | b'\r' | b'\n'
@@ -412,15 +443,15 @@ impl<'a> LineCursor<'a> {
             self.at += 1;
         }
         // Up to 18 digits always fit.
-        let is_plain = (1..=18).contains(&(self.at - begin)) && self.is_over();
+        let is_plain = (1..=18).contains(&(self.at - begin)) && self.is_at_token_end();
         is_plain.then_some(if is_negative { -number } else { number })
     }
 
-    fn process(&mut self) -> Option<Option<u64>> {
+    fn process(&mut self) -> Option<Author> {
         if self.peek().is_ascii_digit() {
-            return Some(u64::try_from(self.int()?).ok());
+            return u64::try_from(self.int()?).ok().map(Author::Client);
         }
-        (self.name()? == b"nemesis").then_some(None)
+        (self.name()? == b"nemesis").then_some(Author::Nemesis)
     }
 
     /// Reads null, a number, a string or a keyword, as an `Atom`: the compact form of a key or a
@@ -439,7 +470,7 @@ impl<'a> LineCursor<'a> {
                     _ => return None,
                 };
                 self.at += length;
-                self.is_over().then_some(Atom::NIL)
+                self.is_at_token_end().then_some(Atom::NIL)
             }
             b'"' => text_atom(self.quoted()?, builder),
             b':' => text_atom(self.name()?, builder),

@@ -4,9 +4,13 @@
 //!
 //! There are two kinds of file:
 //!
-//! - One has a record for each event, so a call has two. `order_events` orders these.
+//! - One has a record for each event, so a call has two. `order_single_events` orders these.
 //! - The other has a record for each *whole* operation, with its start and its end. `order_calls`
 //!   orders these.
+//!
+//! A packed event has only 32 bits for its client. But clients that the file calls by a name are
+//! numbered from [`FIRST_NAMED`], which needs more. So this *offset* is subtracted for packing, and
+//! added again for ordering. That works only if all clients have names, or none has.
 //!
 //! The *outline* is the rest of the history: its header, notes and faults. A *session* is a
 //! sequence of one client's operations that becomes one process. As in the parent module, `None`
@@ -28,20 +32,23 @@ const NEMESIS: u32 = u32::MAX;
 pub(super) struct PendingEvents {
     /// The events, in the order of the file. A whole operation has two.
     ///
-    /// In a file of single events, each holds its client in the field `process`. That field
-    /// has only 32 bits. Clients that the file calls by a name are numbered from [`FIRST_NAMED`],
-    /// which is larger, so that offset is subtracted.
+    /// In a file of single events, each holds its client in the field `process`, without the
+    /// offset.
     events: Vec<PackedEvent>,
+    /// True if the file calls some client by a number.
     has_numbered_client: bool,
+    /// True if the file calls some client by a name.
     has_named_client: bool,
+    /// True if some single event has no time.
     lacks_times: bool,
-    /// The times of the operations, if each record is a whole operation.
+    /// The times of the operations, if each record is a whole operation. A call's `place` is its
+    /// position in the file, which stays the same when the calls are sorted.
     calls: Vec<CallSpan>,
 }
 
 impl PendingEvents {
-    /// Returns the memory needed to put the events in order, which copies those of whole
-    /// operations.
+    /// Returns the memory needed to put the events in order. Single events are ordered in place,
+    /// but those of whole operations are copied, and so count twice.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&*self.events) + self.calls.len() * size_of::<(CallSpan, [PackedEvent; 2])>()
     }
@@ -86,8 +93,8 @@ impl PendingEvents {
             node: extras.node.as_deref(),
             error: extras.error.as_deref(),
         })?;
-        let small = client.checked_sub(FIRST_NAMED).unwrap_or(client);
-        event.process = small.try_into().ok().filter(|it| *it != NEMESIS)?;
+        let without_offset = client.checked_sub(FIRST_NAMED).unwrap_or(client);
+        event.process = without_offset.try_into().ok().filter(|it| *it != NEMESIS)?;
         self.events.push(event);
         self.lacks_times |= record.begin.is_none();
         Some(())
@@ -109,20 +116,20 @@ impl PendingEvents {
         let sessions = if parsed.decisions.are_whole {
             self.order_calls(offset, parsed, packer)?
         } else {
-            self.order_events(offset, parsed, packer)?
+            self.order_single_events(offset, parsed, packer)?
         };
         import::name_processes(&mut packer.outline, &parsed.clients, &sessions);
         Some(())
     }
 
-    /// Orders a log that has a record for each event. The ordering needs the real numbers of the
-    /// clients, so `offset` is added for it, and subtracted again for packing.
-    fn order_events(
+    /// Orders a log that has a record for each event.
+    fn order_single_events(
         mut self,
         offset: u64,
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
+        // A `Mark` has all that the ordering needs to know about an event.
         let mark_of = |event: &PackedEvent| Mark {
             time: event.time,
             client: client_of(event).map(|it| offset + it),
@@ -146,12 +153,12 @@ impl PendingEvents {
         // faults in the outline still have their old positions, so give them the new ones.
         if !arrangement.positions.is_empty() {
             packer.outline.order_by_time();
-            let places = self
+            let placeholders = self
                 .events
                 .iter()
                 .zip(0..)
                 .filter(|(it, _)| it.process == NEMESIS);
-            for (fault, (_, index)) in packer.outline.events.iter_mut().zip(places) {
+            for (fault, (_, index)) in packer.outline.events.iter_mut().zip(placeholders) {
                 fault.index = index;
             }
         }
@@ -163,8 +170,8 @@ impl PendingEvents {
             let Some(client) = mark_of(event).client else {
                 return Process::Nemesis;
             };
-            // The arrangement has already chosen the processes if it had to order the events as
-            // calls.
+            // For some logs, `arrange` pairs the events into calls and orders those. It has then
+            // chosen the processes too.
             let process = arrangement
                 .process_at(at)
                 .unwrap_or_else(|| sessions.process_of(client, event.kind));
@@ -189,8 +196,8 @@ impl PendingEvents {
         self.handle_repeats(is_coarse, parsed, packer)?;
 
         let sessions = order::order_calls(&mut self.calls, &parsed.evidence(), &mut packer.outline);
-        for (place, kind) in order::order_events(&self.calls) {
-            let call = &self.calls[place as usize];
+        for (index, kind) in order::order_events(&self.calls) {
+            let call = &self.calls[index as usize];
             let mut event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
             event.time = call.time_of(kind);
             packer.sources_mut().order.push(call.place);
@@ -199,13 +206,15 @@ impl PendingEvents {
         Some(sessions)
     }
 
+    /// Returns the invocation and the completion of a whole operation.
     fn events_of(&self, call: &CallSpan) -> [PackedEvent; 2] {
         let first = 2 * call.place as usize;
         [self.events[first], self.events[first + 1]]
     }
 
-    /// Drops the calls that repeat an earlier line, if the user has said so. If the user has not
-    /// decided, adds a question to the history.
+    /// Handles the calls that repeat an earlier line, which may have been collected twice. The
+    /// user's choice is in `drops_duplicates`: `Some(true)` drops them, and `Some(false)` keeps
+    /// them. `None` keeps them too, and adds a question for the user to the history.
     fn handle_repeats(
         &mut self,
         is_coarse: bool,

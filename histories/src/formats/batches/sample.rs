@@ -15,24 +15,27 @@ use crate::formats::pairs::{PairedRecords, find_begins};
 /// of a million keys occurs only twice, this many records still show some repeats.
 const RECORDS_MAX: usize = 1 << 14;
 
-/// The most records that are kept regardless of their rank, because their batch was remarkable. A
+/// The most records that are *pinned*: kept in the sample for certain, and not only by chance. A
 /// quarter of the sample is enough, since a few operations with a field raise the same question as
 /// many.
-const WHOLE_RECORDS_MAX: usize = RECORDS_MAX / 4;
+const PINNED_RECORDS_MAX: usize = RECORDS_MAX / 4;
 
 /// A sample of bounded size. Each operation gets a random rank: half of them at least 1, a quarter
 /// at least 2, and so on. The sample holds those from `lowest_rank` up.
 #[derive(Default)]
 pub(super) struct Sample {
+    /// The sampled records, each with the rank of its operation.
     records: Vec<(u32, OpRecord)>,
     lowest_rank: u32,
+    /// The number of operations so far, sampled or not. Its hash gives the next rank.
     operations: u64,
-    whole_records: usize,
+    pinned_records: usize,
 }
 
 impl Sample {
     /// Samples the completed operations of a batch. A batch that `is_remarkable` has a new ignored
-    /// field or question. It is kept whole, because a rare value may be the cause.
+    /// field or question. Its records are pinned, because the cause may be a rare value that a
+    /// random sample would miss.
     pub(super) fn add(&mut self, pairs: &PairedRecords, is_remarkable: bool) {
         for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
             // A record is an invocation (`Begin`), a completion (`End`), or a whole operation. An
@@ -41,17 +44,19 @@ impl Sample {
             if record.part == RecordPart::Begin {
                 continue;
             }
+            // Skip a completion that has no invocation.
             let Some(begin) = *begin else {
                 continue;
             };
 
             self.operations += 1;
+            // Half of all hashes end with a zero bit, a quarter with two, and so on.
             let mut rank = BuildHasherDefault::<DefaultHasher>::new()
                 .hash_one(self.operations)
                 .trailing_zeros();
-            if is_remarkable && self.whole_records < WHOLE_RECORDS_MAX {
+            if is_remarkable && self.pinned_records < PINNED_RECORDS_MAX {
                 // An operation has up to two records: its invocation and its completion.
-                self.whole_records += 2;
+                self.pinned_records += 2;
                 rank = u32::MAX;
             }
             if rank < self.lowest_rank {
@@ -75,8 +80,8 @@ impl Sample {
     pub(super) fn into_pairs(self, decisions: &Decisions) -> PairedRecords {
         let mut records = Vec::from_iter(self.records.into_iter().map(|(_, record)| record));
         records.sort_by_cached_key(|record| (record.place.line, record.place.column));
-        // The sample shares two facts with the file: that each record is a whole operation, and
-        // that the clients were made up because the file names none.
+        // Two facts must be as in the file: whether each record is a whole operation, and whether
+        // the clients were made up because the file names none.
         PairedRecords {
             begins: find_begins(&records),
             records,

@@ -7,7 +7,8 @@
 //! 2. `limit_unanswered` says which revisions each write without a response can have made.
 //! 3. `split_off_snapshots` moves each read of an old revision back to the time of that revision.
 //!
-//! An operation has the times `call` and `end`, an `argument`, and an `answer` unless it failed:
+//! An operation has the time of its invocation (`call`), the time of its `end`, an `argument`, and
+//! an `answer` unless it failed. A failed write may still have taken effect. Two examples:
 //!
 //! ```text
 //! transact  {if: […], then: [{put: {key: a, value: x}}], else: […]}
@@ -41,6 +42,8 @@ impl EtcdOperation {
         number(self.answer.as_ref()?.get("revision"))
     }
 
+    /// Returns true if the operation can make a revision. That is the revocation of a lease, which
+    /// deletes its keys, or a transaction with a step other than a read.
     fn may_write(&self) -> bool {
         let steps = ["then", "else"]
             .into_iter()
@@ -80,6 +83,7 @@ impl EtcdOperation {
         answer("found").iter().chain(in_txn).filter(has_value)
     }
 
+    /// Returns the puts in both branches of a transaction.
     fn puts_mut(&mut self) -> impl Iterator<Item = &mut Fields> {
         let steps = self.argument.values_mut().filter_map(|part| match part {
             Value::List(steps) => Some(steps),
@@ -108,7 +112,8 @@ pub(super) fn check_empty_start(operations: &[EtcdOperation]) -> ParseResult<()>
         return Ok(());
     };
 
-    // Such a write began before that response, and has no higher revision in its own.
+    // Count the writes that can have led up to `lowest`. They began before that response ended. And
+    // their own responses show `lowest` too, or no revision.
     let writes = operations
         .iter()
         .filter(|it| it.may_write() && it.call <= first.end);
@@ -138,21 +143,25 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     let mut reads = operations
         .iter()
         .filter(|it| it.f == "range" && !is_refused(it));
-    // The lists would be wrong if some response lacked its revision.
+    // The second case rests on the revisions in the responses. If one is missing, the store may
+    // have made revisions that `free_revisions` does not know. So set no limits then.
     if answered_writes.any(|it| it.revision().is_none()) || reads.any(|it| it.revision().is_none())
     {
         return;
     }
 
-    // The revisions in which the entries that reads returned were written: all, and by key and
-    // value.
-    let (mut shown_by_reads, mut made_by) =
-        (BTreeSet::new(), BTreeMap::<Write, BTreeSet<i64>>::new());
+    // Each entry that a read returned shows the revision in which it was written. Collect these
+    // revisions in one set, and also by the entry's key and value.
+    let mut shown_by_reads = BTreeSet::new();
+    let mut revisions_by_write = BTreeMap::<Write, BTreeSet<i64>>::new();
     for entry in operations.iter().flat_map(EtcdOperation::entries) {
         let write = write_of(entry.field("key"), entry.field("value"));
         let revision = number(entry.field("modified"));
         shown_by_reads.extend(revision);
-        made_by.entry(write).or_default().extend(revision);
+        revisions_by_write
+            .entry(write)
+            .or_default()
+            .extend(revision);
     }
     let free = free_revisions(operations, &shown_by_reads);
 
@@ -161,13 +170,14 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
         .iter_mut()
         .filter(|it| it.answer.is_none() && it.may_write())
     {
+        // Begin with the free revisions after the call, and add those that reads have shown.
         let before = progress.revision_before(operation.call);
         let mut possible = BTreeSet::from_iter(free.range(before.saturating_add(1)..).copied());
         for put in operation.puts_mut() {
-            match made_by.get(&write_of(put.get("key"), put.get("value"))) {
+            match revisions_by_write.get(&write_of(put.get("key"), put.get("value"))) {
                 Some(revisions) => possible.extend(revisions),
-                // Reads of empty values are not in `made_by`, so an empty value may have been read.
-                // Keep it.
+                // Reads of empty values are not in `revisions_by_write`, so an empty value may have
+                // been read. Keep it.
                 None if put.get("value") == Some(&"".into()) => {}
                 // Give all unread values one stand-in, because the search treats equal operations
                 // as one.
@@ -204,6 +214,9 @@ fn free_revisions(operations: &[EtcdOperation], shown_by_reads: &BTreeSet<i64>) 
 
 /// Moves the entries of each read of an old revision into an operation of their own, which takes
 /// effect while that revision is current. So the specification needs no past states.
+///
+/// The `range` in the module's example keeps only `{revision: 12}` as its answer. Its `found` goes
+/// to a new `snapshot`, whose times enclose the making of revision 8. Returns the new operations.
 pub(super) fn split_off_snapshots(operations: &mut [EtcdOperation]) -> Vec<EtcdOperation> {
     let progress = Progress::of(operations);
     let mut snapshots = Vec::new();
@@ -254,6 +267,8 @@ impl Progress {
         let mut answered = Vec::from_iter(answered);
         answered.sort_unstable();
 
+        // Revisions only grow. So a time at which the store was at most at 8 also holds for 9, and
+        // one at which it was at least at 8 also holds for 7.
         let (mut latest_calls, mut latest) = (BTreeMap::new(), 0);
         for (revision, call, _) in &answered {
             latest = latest.max(*call);

@@ -36,7 +36,7 @@ pub(in crate::formats) struct FileClients {
     renamed: FxHashMap<ClientName, u64>,
     /// For each name, all clients that have had it so far.
     namesakes: FxHashMap<ClientName, Vec<u64>>,
-    /// The latest time of each client so far.
+    /// The latest time of each client so far. A record counts with its start, or else with its end.
     latest: FxHashMap<u64, RawTime>,
 }
 
@@ -53,11 +53,14 @@ impl FileClients {
         }
     }
 
-    /// Returns the client of this name that stopped last, among those that had stopped by `time`.
+    /// Returns the earlier client that a record with this name and time continues. A client
+    /// qualifies if it has the name and none of its records is later than `time`. Of several, the
+    /// most recently active one wins. A record without a time continues none.
     fn resumed(&self, name: ClientName, time: Option<RawTime>) -> Option<u64> {
         let namesakes = self.namesakes.get(&name)?.iter();
-        let stopped = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
-        let (_, client) = stopped.filter(|(latest, _)| Some(*latest) <= time).max()?;
+        let time = time?;
+        let with_latest = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
+        let (_, client) = with_latest.filter(|(latest, _)| *latest <= time).max()?;
         Some(client)
     }
 
@@ -101,29 +104,28 @@ impl RecordSet {
         let resumed = self.file_clients.resumed(name, time).filter(|_| may_resume);
 
         let is_first_with_name = !self.file_clients.namesakes.contains_key(&name);
-        let client = match name {
-            _ if resumed.is_some() => resumed,
-            Some(_) if is_first_with_name => name,
-            Some(number) => {
+        // These are the four rows of the table in the header.
+        let client = match (resumed, name) {
+            (Some(earlier), _) => earlier,
+            (None, Some(number)) if !is_first_with_name => {
                 let entry = self.clients.iter().find(|(_, it)| **it == number);
                 let text = entry.map_or(number.to_string(), |(text, _)| text.clone());
                 let new_name = format!("{text} of {path}");
-                Some(self.number_of_client(new_name))
+                self.number_of_client(new_name)
             }
-            None => {
+            (None, Some(number)) => number,
+            (None, None) => {
                 let new_name = path.clone();
-                Some(self.number_of_client(new_name))
+                self.number_of_client(new_name)
             }
         };
 
         if resumed.is_none() {
             let namesakes = self.file_clients.namesakes.entry(name).or_default();
-            namesakes.extend(client);
+            namesakes.push(client);
         }
-        self.file_clients
-            .renamed
-            .extend(client.map(|it| (name, it)));
-        record.client = client.map(Process::Client);
+        self.file_clients.renamed.insert(name, client);
+        record.client = Some(Process::Client(client));
         self.client_field
             .get_or_insert_with(|| FILE_FIELD.to_owned());
     }

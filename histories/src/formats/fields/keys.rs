@@ -9,7 +9,16 @@
 //! - Some call makes no sense without a key, such as a read that is invoked with `[1 nil]`.
 //!
 //! A record is an invocation (`Begin`), a completion (`End`), or a whole operation (`Whole`). A
-//! whole operation has its argument in `value`, and its response in `answer`.
+//! whole operation has its argument in `value`, and its response in `answer`. A *call* is an
+//! invocation or a whole operation. A *step* is a micro-operation of a transaction.
+//!
+//! | call | key | value |
+//! |---|---|---|
+//! | `write [1 5]` | 1 | `5` |
+//! | `cas [1 [5 6]]`, or `cas [1 5 6]` | 1 | `[5 6]` |
+//! | `txn [1 [[w x 5]]]` | none | `[[w [1 x] 5]]` |
+//!
+//! `have_tuples` decides for the whole file, and `split_record` then splits each record.
 
 use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
@@ -28,7 +37,9 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
     true
 }
 
-/// Splits one record of a file with tuples. Returns false if it is a call without a tuple.
+/// Splits one record of a file with tuples. Returns false if it is a call without a tuple, which
+/// shows that the file has no tuples after all. That can happen in a long file, where an earlier
+/// batch of records has decided.
 pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: bool) -> bool {
     if record.is_nemesis() {
         return true;
@@ -46,8 +57,8 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
 
     // The response of a whole operation may repeat the key.
     if let Some(tuple @ Value::List(_)) = &record.answer
-        && let Some((same, answer)) = split_tuple(tuple.clone())
-        && same == key
+        && let Some((repeated_key, answer)) = split_tuple(tuple.clone())
+        && repeated_key == key
     {
         record.answer = Some(answer);
     }
@@ -83,9 +94,11 @@ fn calls(records: &[OpRecord]) -> impl Iterator<Item = &OpRecord> {
     clients.filter(|record| record.part != End)
 }
 
+/// Returns whether the values of a file are tuples, by the rules at the top of this file.
 fn have_tuples(records: &[OpRecord]) -> bool {
-    let are_pairs = calls(records).all(|call| call.key.is_none() && tuple_value(call).is_some());
-    if !are_pairs || calls(records).all(begins_with_nil) {
+    let may_all_be_tuples =
+        calls(records).all(|call| call.key.is_none() && tuple_value(call).is_some());
+    if !may_all_be_tuples || calls(records).all(begins_with_nil) {
         return false;
     }
 
@@ -126,8 +139,8 @@ fn shows_key(call: &OpRecord) -> bool {
     }
 }
 
-/// Returns the second part of a value that may be a tuple. The tuple of a cas must have an old and
-/// a new value.
+/// Returns the part after the key if a record's value has the shape of a tuple, and otherwise
+/// `None`. The tuple of a cas must have an old and a new value, so `cas [5 6]` is none.
 fn tuple_value(record: &OpRecord) -> Option<&Value> {
     let is_cas = record.f == "cas" && record.part != End;
     match record.value.as_ref()?.as_list()? {

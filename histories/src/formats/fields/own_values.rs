@@ -35,6 +35,8 @@ pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &O
         RecordPart::Begin => (value, None),
         // A completion carries its response in `value`, as in Jepsen.
         RecordPart::End => (answer.or(value), None),
+        // If the argument came from other fields, the field `value` is still there, and is the
+        // response: `{"op":"resize","args":[1,2],"value":true}`.
         RecordPart::Whole => (value, answer.or_else(|| fields.take(Field::Value))),
     };
     // Take the rest, such as the status and the node, as for any other operation.
@@ -53,7 +55,9 @@ pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> 
 }
 
 impl RowFields<'_> {
-    /// Takes the argument, or for a completion the value in the same field.
+    /// Takes the argument from the row, trying the header's three forms in order. A completion
+    /// needs no argument. The field that would hold one may hold its response, which is returned
+    /// instead.
     fn take_own_value(&mut self, parameters: &[String], part: RecordPart) -> Option<Value> {
         if self.is_argument_spread(parameters, part) {
             let named = self
@@ -68,6 +72,7 @@ impl RowFields<'_> {
             }
         }
 
+        // `take_some` skips a field that is nil.
         if let Some(arguments) = self.take_some(Field::Args) {
             return Some(from_list(arguments, parameters));
         }
@@ -95,14 +100,17 @@ impl RowFields<'_> {
             };
             return parameters.len() > 1 && !value.value.as_map().is_some_and(has_all);
         }
-        // There is a field `value` next to the parameters. If it can be the response, the
-        // parameters are the argument. It cannot be in an invocation, or next to another response.
-        let must_be_argument = part == RecordPart::Begin || self.has(Field::Result);
-        !must_be_argument
+        // The row has a field `value` next to those of the parameters. Usually that is the
+        // response, and the parameters are the argument. But an invocation has no response, and
+        // another row may have its response in a separate field. Then `value` is the argument.
+        let value_is_argument = part == RecordPart::Begin || self.has(Field::Result);
+        !value_is_argument
     }
 }
 
-/// Converts a list of arguments to the value that a model takes.
+/// Converts a list of arguments to the single value that a model takes: nil for no argument, the
+/// argument itself for one, and a map by the parameters' names for several. If there are more
+/// arguments than names, they stay a list.
 fn from_list(arguments: Value, parameters: &[String]) -> Value {
     let Value::List(mut all) = arguments else {
         return arguments;

@@ -19,7 +19,12 @@
 //! 4. After the response and the times are taken too, `take_ignored` returns the fields that are
 //!    left.
 //!
-//! Most roles explain themselves. These are the others:
+//! The methods in this file store and look up fields first, and then follow these steps. As in
+//! Jepsen, `f` is the name of an operation. A *micro-operation* is one step of a transaction in
+//! Elle's form, such as `["w","x",1]`.
+//!
+//! A role is mostly named after its field, as `Key`, `Start` and `Result` are. `Old` and `New` are
+//! the two values of a cas. These roles are less obvious:
 //!
 //! | role | typical names | holds |
 //! |---|---|---|
@@ -52,10 +57,11 @@ use crate::synonyms;
 /// The fields of a row, with their roles.
 #[derive(Debug, Default)]
 pub(super) struct RowFields<'a> {
-    /// The fields. A taken field stays in its place, without a name and as [`Field::Aside`].
+    /// The fields. To take a field, its value is moved out. The field stays in its place, without a
+    /// name and with the role [`Field::Aside`].
     pub(super) fields: Vec<RowField<'a>>,
-    /// A filter with the [`bit_of`] each role that a field has had. Most lookups are for absent
-    /// roles, which it answers at once.
+    /// A Bloom filter of the roles in `fields`, with the [`bit_of`] each. Most lookups are for
+    /// absent roles, and need no search then. No bit is ever cleared.
     roles: u128,
     /// All fields that say how the operation ended.
     pub(super) statuses: Vec<StatusField>,
@@ -95,7 +101,8 @@ impl<'a> RowFields<'a> {
         self.roles |= bit_of(role);
     }
 
-    /// Adds a status, a name, or a field whose role may already be taken.
+    /// The slow path of `add`, for a status, a name, or a field whose role another may have
+    /// already.
     fn add_unusual(&mut self, role: Field, name: Cow<'a, str>, mut value: Value) {
         if let Field::Status(kind) = role {
             // Most records have a single status, and a small allocation is much cheaper to free.
@@ -224,16 +231,20 @@ impl<'a> RowFields<'a> {
         self.take_if(role, |_| true)
     }
 
-    /// Takes the first field of a role whose value satisfies `is`.
+    /// Takes the first field of a role whose value `is_wanted`.
     #[inline(always)]
-    pub(super) fn take_if(&mut self, role: Field, is: impl Fn(&Value) -> bool) -> Option<Value> {
+    pub(super) fn take_if(
+        &mut self,
+        role: Field,
+        is_wanted: impl Fn(&Value) -> bool,
+    ) -> Option<Value> {
         if !self.may_have(role) {
             return None;
         }
         let field = self
             .fields
             .iter_mut()
-            .find(|it| it.role == role && is(&it.value))?;
+            .find(|it| it.role == role && is_wanted(&it.value))?;
         (field.role, field.name) = (Field::Aside, "".into());
         Some(std::mem::take(&mut field.value))
     }
@@ -269,17 +280,17 @@ impl<'a> RowFields<'a> {
 
     /// Unpacks an object that holds an operation, such as `{"Put":{"key":1}}` or
     /// `{"type":"put","key":1}`, and returns the operation's name.
-    fn open_operation(&mut self, mut fields: BTreeMap<String, Value>) -> Option<Value> {
+    fn unpack_operation(&mut self, mut fields: BTreeMap<String, Value>) -> Option<Value> {
         if has_role(&fields, &[Field::Op, Field::Type]) {
             self.add_nested(fields);
             return self.take(Field::Op).or_else(|| self.take(Field::Type));
         }
         // A command with its arguments, such as `{"args":["SET","x","1"]}`.
         let mut commands = fields.extract_if(.., |name, it| !is_known(name) && is_command(it));
-        if let Some((_, Value::List(mut all))) = commands.next() {
-            let name = all.remove(0).to_text();
+        if let Some((_, Value::List(mut words))) = commands.next() {
+            let name = words.remove(0).to_text();
             self.add_nested(fields);
-            return Some(self.add_call(&name, all));
+            return Some(self.add_call(&name, words));
         }
 
         // Otherwise it must be the variant of an enum: a single field, named after the operation.
@@ -299,7 +310,7 @@ impl<'a> RowFields<'a> {
     /// Takes the name of the operation, from its own field or from inside another.
     pub(super) fn take_operation(&mut self) -> Option<Value> {
         let mut f = match self.take_some(Field::Op) {
-            Some(Value::Map(inner)) => self.open_operation(inner),
+            Some(Value::Map(inner)) => self.unpack_operation(inner),
             // A command as Redis' clients pass it: `["SET", "x", "1"]`.
             Some(Value::List(ref all)) if let [Value::Text(name), arguments @ ..] = &all[..] => {
                 Some(self.add_call(name, arguments.to_vec()))
@@ -313,23 +324,24 @@ impl<'a> RowFields<'a> {
             // In `{"op":"put","value":{"key":1}}`, the object is just the value that is written.
             let is_plain_value = has_op_field && role == Field::Value;
             if !is_plain_value && self.may_have(role) {
-                f = self.unpack_nested_operation(role, f);
+                f = self.unpack_field(role, f);
             }
         }
 
         // The name may be a whole call, such as `SET x 1`.
         let call = f.as_ref().and_then(Value::as_text).and_then(parse_call);
-        call.map(|(name, all)| self.add_call(name, all)).or(f)
+        call.map(|(name, arguments)| self.add_call(name, arguments))
+            .or(f)
     }
 
     /// Moves the parts of an operation from an object with this role into the row. Returns the name
     /// of the operation: `f` if it is known already, or else the name in the object.
-    fn unpack_nested_operation(&mut self, role: Field, mut f: Option<Value>) -> Option<Value> {
+    fn unpack_field(&mut self, role: Field, mut f: Option<Value>) -> Option<Value> {
         // `{"input":{"Put":{"key":1}}}`
         if f.is_none()
             && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
         {
-            f = self.open_operation(inner);
+            f = self.unpack_operation(inner);
         }
         // `{"input":{"op":"put","key":1}}`. The object may contain another with the same role.
         while let Some(Value::Map(inner)) =
@@ -341,25 +353,28 @@ impl<'a> RowFields<'a> {
         f
     }
 
-    /// Adds the arguments of a call, and returns its name. The options `NX`, `XX` and `GET` of
-    /// Redis' `SET` make it another operation.
-    fn add_call(&mut self, mut name: &str, mut all: Vec<Value>) -> Value {
-        let has_options = name.eq_ignore_ascii_case("set") && all.len() > 2;
-        let options = all.split_off(if has_options { 2 } else { all.len() });
+    /// Adds the arguments of a call, and returns its name.
+    ///
+    /// Redis' `SET` may have options after its key and value, as in `SET x 1 NX EX 10`. `NX`, `XX`
+    /// and `GET` make it another operation. The other options become fields.
+    fn add_call(&mut self, mut name: &str, mut arguments: Vec<Value>) -> Value {
+        let has_options = name.eq_ignore_ascii_case("set") && arguments.len() > 2;
+        let options = arguments.split_off(if has_options { 2 } else { arguments.len() });
         for (at, option) in options.iter().enumerate() {
             match &*option.to_text().to_ascii_lowercase() {
                 "nx" => name = "setnx",
                 "xx" => name = "setxx",
                 "get" => name = "getset",
                 unit @ ("ex" | "px" | "exat" | "pxat") => {
-                    let limit = options.get(at + 1).unwrap_or(option);
-                    self.add(Field::Expiry, unit.to_owned(), limit.clone());
+                    let expiry = options.get(at + 1).unwrap_or(option);
+                    self.add(Field::Expiry, unit.to_owned(), expiry.clone());
                 }
+                // A number belongs to the option before it, which has already taken it.
                 word if word == "keepttl" || word.parse::<u64>().is_ok() => {}
                 word => self.add(Field::Unknown, word.to_owned(), Value::Bool(true)),
             }
         }
-        self.add(Field::Args, "args", Value::List(all));
+        self.add(Field::Args, "args", Value::List(arguments));
         name.into()
     }
 
@@ -398,6 +413,7 @@ impl<'a> RowFields<'a> {
         let is_text = |value: &Value| matches!(value, Value::Text(_));
         let mut parts: Vec<Value> = std::iter::from_fn(|| self.take_some(Field::KeyPart)).collect();
         let mut key = match (parts.len(), self.take_some(Field::Key)) {
+            // The usual case: the user has declared no parts.
             (0, key) => key.or_else(|| self.take_if(Field::Name, is_text)),
             (1, None) => parts.pop(),
             (_, key) => Some(Value::List(parts.into_iter().chain(key).collect())),
@@ -424,42 +440,47 @@ impl<'a> RowFields<'a> {
     ///
     /// Sources 2 and 3 are removed from the row even if an earlier source wins.
     pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
+        // Sources 1 and 2. Either may hold a transaction whose steps must be converted.
         let mut value = self.take(Field::Value);
         if let Some(steps) = self.take_if(Field::Parts, |steps| matches!(steps, Value::List(_))) {
             value = value.or(self.parse_steps(&steps).or(Some(steps)));
         } else if let Some(steps) = value.as_ref().and_then(|it| self.parse_steps(it)) {
             value = Some(steps);
         }
+
+        // Source 3.
         match self.take(Field::Args) {
             // These are plain arguments, not the steps of a transaction. `are_micros` would accept
             // an empty list.
-            Some(Value::List(all)) if all.is_empty() || !are_micros(&all) => {
-                let (key, rest) = split_arguments(f, all);
+            Some(Value::List(arguments)) if arguments.is_empty() || !are_micros(&arguments) => {
+                let (key, rest) = split_arguments(f, arguments);
                 if let Some(key) = key.filter(|_| !self.has(Field::Key)) {
                     self.add(Field::Key, "args", key);
                 }
                 value = value.or(Some(rest));
             }
-            // Named arguments.
-            Some(Value::Map(all)) => {
-                self.add_nested(all);
+            Some(Value::Map(named_arguments)) => {
+                self.add_nested(named_arguments);
                 value = value.or_else(|| self.take(Field::Value));
             }
             other => value = value.or(other),
         }
-        // A cas may have its new value in `value`, next to a field with the expected one.
+
+        // Source 4. A cas with the field `old` needs it even if it has a plain `value` too:
+        //
+        // - In `{"old":1,"value":2}`, `value` is the new value.
+        // - In `{"old":1,"new":2,"value":0}`, `value` is only a placeholder. A Go program logs one
+        //   struct for all operations, and prints 0 or `""` for a field that it has not set.
         let is_scalar = matches!(value, Some(Value::Int(_) | Value::Text(_) | Value::Bool(_)));
-        if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
+        let is_cas_with_old = is_scalar && is_cas(f) && self.has(Field::Old);
+        if is_cas_with_old && !self.has(Field::New) {
             self.add(Field::New, "new", value.take().unwrap_or_default());
         }
-        // Or the cas has both `old` and `new`, and `value` is 0 or `""`. A Go program logs one
-        // struct for all operations, and prints such a zero for a field that it has not set.
-        let is_unset =
-            is_scalar && is_cas(f) && self.has(Field::Old) && outcome::is_zero(value.as_ref());
-        if (is_unset || value.as_ref().is_none_or(|value| *value == Value::Null))
-            && let Some(parts) = self.take_parts(f)
+        let is_placeholder = is_cas_with_old && outcome::is_zero(value.as_ref());
+        if (is_placeholder || value.as_ref().is_none_or(|value| *value == Value::Null))
+            && let Some(assembled) = self.assemble_value(f)
         {
-            value = Some(parts);
+            value = Some(assembled);
         }
         value
     }
@@ -478,20 +499,24 @@ impl<'a> RowFields<'a> {
         if let Value::List(_) = step {
             return Some(step.clone());
         }
+
+        // Treat the step as a small row of its own.
         let mut row = RowFields {
             meanings: self.meanings,
             ..RowFields::default()
         };
-        let f = micro_name(row.open_operation(step.as_map()?.clone())?.as_text()?)?;
+        let name = row.unpack_operation(step.as_map()?.clone())?;
+        let f = micro_name(name.as_text()?)?;
         use Field::{Content, Input, New, Result};
         let roles = [Result, Field::Value, Input, New, Content];
         let mut value = roles.into_iter().find_map(|role| row.take_some(role));
         let mut key = row.take_key();
-        if let Some(Value::List(all)) = row.take(Field::Args) {
-            let (first, rest) = split_arguments(f, all);
+        if let Some(Value::List(arguments)) = row.take(Field::Args) {
+            let (first, rest) = split_arguments(f, arguments);
             (key, value) = (key.or(first), Some(rest));
         }
         let micro = Value::List(vec![f.into(), key?, value.unwrap_or_default()]);
+
         // The step's remaining fields become unknown fields of the whole row.
         let statuses = std::mem::take(&mut row.statuses).into_iter();
         let statuses = statuses.map(|it| (it.name, it.value));
@@ -502,7 +527,7 @@ impl<'a> RowFields<'a> {
     }
 
     /// Assembles the argument of an operation whose parts are in fields of their own.
-    fn take_parts(&mut self, f: &str) -> Option<Value> {
+    fn assemble_value(&mut self, f: &str) -> Option<Value> {
         if f.eq_ignore_ascii_case("transfer") {
             let parts = [Field::From, Field::To, Field::Amount];
             let [from, to, amount] = parts.map(|role| self.take_some(role));
@@ -521,6 +546,7 @@ impl<'a> RowFields<'a> {
             {
                 Some(Value::List(vec![old, Value::Null]))
             }
+            // The two values may also be called `from` and `to`.
             (true, None) => {
                 let (from, to) = (self.take_some(Field::From)?, self.take_some(Field::To)?);
                 Some(Value::List(vec![from, to]))
@@ -583,23 +609,24 @@ fn is_variant(value: &Value) -> bool {
 }
 
 /// Splits the arguments of `f` into the key, if there is one, and the value.
-fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
-    let takes = objects::signature(f).arguments;
-    // The first argument is the key if there are more arguments than `f` takes, or if a pair
-    // follows it.
-    let has_pair = takes == 2 && all.len() == 2 && matches!(all[1], Value::List(_));
-    // A change that usually takes no argument may still have a key and a value, such as an
-    // increment with its amount.
-    let has_more = takes == 0 && all.len() == 2 && !objects::is_query(f);
-    let has_key = all.len() == takes + 1 || has_pair || has_more;
-    let key = has_key.then(|| all.remove(0));
-    if let ("transfer", [from, to, amount]) = (&*synonyms::normalize(f), &all[..]) {
+fn split_arguments(f: &str, mut arguments: Vec<Value>) -> (Option<Value>, Value) {
+    // `usual` is the number of arguments that `f` takes without a key.
+    let (usual, given) = (objects::signature(f).arguments, arguments.len());
+    // The first argument is the key in three cases. There is one more than usual: `write x 1`.
+    let has_one_more = given == usual + 1;
+    // The two usual arguments come as a pair: `cas x [1 2]`.
+    let has_pair = usual == 2 && given == 2 && matches!(arguments[1], Value::List(_));
+    // A change that usually takes no argument has a key and an amount: `increment x 5`.
+    let has_amount = usual == 0 && given == 2 && !objects::is_query(f);
+    let key = (has_one_more || has_pair || has_amount).then(|| arguments.remove(0));
+
+    if let ("transfer", [from, to, amount]) = (&*synonyms::normalize(f), &arguments[..]) {
         return (key, transfer(from.clone(), to.clone(), amount.clone()));
     }
-    let value = match all.len() {
+    let value = match arguments.len() {
         0 => Value::Null,
-        1 => all.remove(0),
-        _ => Value::List(all),
+        1 => arguments.remove(0),
+        _ => Value::List(arguments),
     };
     (key, value)
 }
@@ -617,12 +644,14 @@ pub(super) fn parse_call(text: &str) -> Option<(&str, Vec<Value>)> {
         return None;
     }
     let mut rest = rest.trim_end().trim_end_matches(')');
-    let mut all = Vec::new();
+    let mut arguments = Vec::new();
     loop {
         rest = rest.trim_start_matches([' ', ',']);
-        let quote = rest.chars().next()?;
-        let inner = rest[quote.len_utf8()..].split_once(quote);
-        let (argument, more) = match inner.filter(|_| matches!(quote, '"' | '\'')) {
+        // An argument that begins with a quote ends at the next such quote. Any other, or one whose
+        // quote is never closed, ends at a space or a comma.
+        let first = rest.chars().next()?;
+        let up_to_closing = rest[first.len_utf8()..].split_once(first);
+        let (argument, more) = match up_to_closing.filter(|_| matches!(first, '"' | '\'')) {
             Some((quoted, more)) => (quoted.into(), more),
             None => {
                 let end = rest.find([' ', ',']).unwrap_or(rest.len());
@@ -630,10 +659,10 @@ pub(super) fn parse_call(text: &str) -> Option<(&str, Vec<Value>)> {
                 (word.parse().map_or_else(|_| word.into(), Value::Int), more)
             }
         };
-        all.push(argument);
+        arguments.push(argument);
         rest = more;
         if rest.is_empty() {
-            return Some((name, all));
+            return Some((name, arguments));
         }
     }
 }
@@ -656,6 +685,7 @@ pub fn micro_name(f: &str) -> Option<&'static str> {
 /// the checkers know. For example, `withdraw 5` becomes `add -5`, `getAndDecrement` becomes
 /// `get-and-add -1`, and `setnx 7` becomes `cas [nil 7]`.
 pub(super) fn generalize(record: &mut OpRecord) {
+    // The most common operations skip the lookup.
     let is_usual = matches!(&*record.f, "read" | "write" | "get" | "put" | "cas" | "txn");
     let general = (!is_usual).then(|| objects::general_form(&record.f));
     let Some((name, argument)) = general.flatten() else {

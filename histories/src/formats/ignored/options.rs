@@ -1,10 +1,15 @@
 //! Recognises *options* in a log that `tribunal verify` imports. An option is a field whose name
 //! shows that it changes what an operation does, such as `if_match`, `permits` or `ttl`.
 //!
-//! The checkers know no options, so the import ignores these fields. Other ignored fields pass as
-//! harmless if they are constant, or look like ids. Options do not: `"ttl":5` on every write is
-//! constant, and still makes keys disappear. So a verdict that may depend on an option becomes a
-//! *question*, and stays unknown until the user has explained the field.
+//! The checkers know no options, so the import ignores these fields. The import takes most ignored
+//! fields for harmless if they are constant, or look like ids. That would be wrong for an option:
+//! `"ttl":5` on every write is constant, and still makes keys disappear. So if a verdict may depend
+//! on an option, `verify` asks the user a *question* about the field, and the verdict stays
+//! unknown.
+//!
+//! There are two steps. `OptionField::recognize` decides whether a field is an option, by its name
+//! (`kinds_of`), its operations (`applies_to`) and its values (`has_effect`). Then
+//! `OptionField::question` decides by this table whether the option puts the verdict in doubt:
 //!
 //! | option | example | valid is in doubt | invalid is in doubt |
 //! |---|---|---|---|
@@ -19,8 +24,10 @@
 //! If a user's model or checker defines the operations, `LockMode` and `Expiry` put either verdict
 //! in doubt.
 //!
-//! Each answer to a question is a flag, such as `--field ttl=none`. `verify` checks the file again
-//! under each. If they agree, and no other meaning is possible, the verdict stands after all.
+//! The user answers a question with a flag that gives the field a meaning, such as
+//! `--field ttl=expiry`, or `--field ttl=none` to ignore it. `verify` also tries the answers
+//! itself. If all give the same verdict, and they cover every possible meaning, that verdict
+//! stands.
 //!
 //! In the code, a *query* is an operation that returns a value that it found, and a *miss* is a
 //! query that found nothing.
@@ -65,7 +72,8 @@ enum OptionKind {
 
 /// Facts about a file that decide whether an option matters.
 pub(super) struct OptionContext<'a> {
-    /// The operations that took effect. Each has a `span`, with its start and its end.
+    /// The operations that took effect. In each, `begin` and `end` are the records of its
+    /// invocation and its completion, and `span` is `[start time, end time]`.
     ops: &'a [CompletedOp<'a>],
     /// The number of units of the operations' times in a second, if the file shows it.
     ticks_per_second: Option<f64>,
@@ -100,8 +108,9 @@ impl<'a> OptionContext<'a> {
         (seconds * self.ticks_per_second.unwrap_or(1.0)) as RawTime
     }
 
-    /// Returns true if the history may have lasted this long.
-    fn lasts(&self, seconds: f64) -> bool {
+    /// Returns true if the history may have lasted this long. Without times, any length is
+    /// possible.
+    fn may_have_lasted(&self, seconds: f64) -> bool {
         let first = self.ops.iter().map(|op| op.span[0]).min().unwrap_or(0);
         let last = self.ops.iter().map(|op| op.span[1]).max().unwrap_or(0);
         !self.has_times || last - first >= self.to_ticks(seconds)
@@ -110,7 +119,7 @@ impl<'a> OptionContext<'a> {
 
 /// A field that is an option of some operations.
 pub(super) struct OptionField<'a> {
-    /// The field's name and values.
+    /// The field's name, its value for each operation (`cells`), and its distinct `values`.
     pub(super) column: &'a Column<'a>,
     kind: OptionKind,
     /// The operations on which the option has an effect, each with its value.
@@ -149,7 +158,7 @@ impl<'a> OptionField<'a> {
 
     /// Returns the question about the field, if the option puts this verdict in doubt.
     pub(super) fn question(&self, is_valid: bool, file: &OptionContext) -> Option<Question> {
-        if !self.may_change(is_valid, file) {
+        if !self.puts_in_doubt(is_valid, file) {
             return None;
         }
 
@@ -161,15 +170,17 @@ impl<'a> OptionField<'a> {
         );
 
         let tried = self.answers_to_try(is_valid, file);
-        // A question is open-ended if its answers miss the real meaning, so that their agreement
-        // proves nothing. That includes permits, because a plain lock ignores its argument.
+        // A question is open-ended if the real meaning may be missing from its answers. Their
+        // agreement then proves nothing. That is so if `none` is the only answer. It is also so for
+        // permits: their answer makes the number the call's argument, but the checker of a plain
+        // lock ignores arguments.
         let is_open_ended = tried.is_empty() || self.kind == Permits;
         let answers = [field_answer(name, "none")].into_iter().chain(tried);
         Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
     /// Returns true if the option puts this verdict in doubt, by the table in the header.
-    fn may_change(&self, is_valid: bool, file: &OptionContext) -> bool {
+    fn puts_in_doubt(&self, is_valid: bool, file: &OptionContext) -> bool {
         match self.kind {
             Condition => is_valid,
             Filter | DryRun | Permits => true,
@@ -183,15 +194,16 @@ impl<'a> OptionField<'a> {
             LockMode | WeakRead => !is_valid,
             Expiry if is_valid => self.is_read_after_expiry(file),
             Expiry => {
-                let can_be_seen = file
+                let could_notice_expiry = file
                     .ops
                     .iter()
                     .any(|op| op.is_miss() || depends_on_presence(op));
-                can_be_seen && self.may_have_expired(file)
+                could_notice_expiry && self.may_have_expired(file)
             }
         }
     }
 
+    /// Returns true if an option of the kind `Scheduling` is a delay, and not a priority.
     fn is_delay(&self) -> bool {
         !normalize(self.column.name).contains("prio")
     }
@@ -205,8 +217,9 @@ impl<'a> OptionField<'a> {
             _ if file.has_own_operations => Vec::new(),
             // The number becomes the argument of the call.
             Permits => declare_as("value"),
-            // `expiry` only makes the checker disregard misses. That cannot reveal a violation, and
-            // it excuses all effects of an expiry only if no other operation can notice one.
+            // Under `expiry`, the checker disregards all misses. That can only turn invalid into
+            // valid, so it cannot confirm a valid verdict. And it covers the effects of an expiry
+            // only if no operation could notice one in another way.
             Expiry if !is_valid && !file.ops.iter().any(depends_on_presence) => {
                 declare_as("expiry")
             }
@@ -217,8 +230,9 @@ impl<'a> OptionField<'a> {
         }
     }
 
-    /// Returns a description of the option, and advice on how to get it checked. A word in
-    /// brackets, such as `(info)`, is the value of the flag that follows this advice.
+    /// Returns a description of the option, and advice on how to get it checked. The user sees
+    /// the advice above the answers. A word in brackets, such as `(info)`, points to the answer
+    /// whose flag ends in that word.
     fn explanation(&self, file: &OptionContext) -> (&'static str, &'static str) {
         const MODEL: &str = "check it with a model that has this parameter (--model)";
         let (meaning, remedy) = match self.kind {
@@ -290,20 +304,22 @@ impl<'a> OptionField<'a> {
         })
     }
 
-    /// The time at which a write expires, if a number without a unit counts seconds.
-    fn deadline(&self, op: &CompletedOp, limit: &Value, file: &OptionContext) -> RawTime {
+    /// Returns the time at which a write expires. `expiry` is the value of its option: a point in
+    /// time, or a duration from the end of the write. A number without a unit counts seconds.
+    fn deadline(&self, op: &CompletedOp, expiry: &Value, file: &OptionContext) -> RawTime {
         let name = self.column.name;
-        let ticks = file.to_ticks(lifetime::likely_seconds(name, limit));
-        if lifetime::is_deadline(name, limit) {
+        let ticks = file.to_ticks(lifetime::likely_seconds(name, expiry));
+        if lifetime::is_deadline(name, expiry) {
             return ticks;
         }
         op.span[1].saturating_add(ticks)
     }
 
+    /// Returns true if the history may have outlasted the shortest time to live.
     fn may_have_expired(&self, file: &OptionContext) -> bool {
-        let limits = self.uses.iter();
-        let seconds = limits.map(|(_, limit)| lifetime::shortest_seconds(self.column.name, limit));
-        file.lasts(seconds.fold(f64::INFINITY, f64::min))
+        let uses = self.uses.iter();
+        let seconds = uses.map(|(_, expiry)| lifetime::shortest_seconds(self.column.name, expiry));
+        file.may_have_lasted(seconds.fold(f64::INFINITY, f64::min))
     }
 }
 
@@ -314,18 +330,19 @@ pub(in crate::formats) fn expiry_question(
     parsed: &RecordSet,
 ) -> Option<Question> {
     let ops = completed_ops(pairs);
-    let may_have_expired = OptionContext::new(&ops, parsed).lasts(parsed.lifetime?);
+    let may_have_expired = OptionContext::new(&ops, parsed).may_have_lasted(parsed.lifetime?);
     if !may_have_expired || !ops.iter().any(depends_on_presence) {
         return None;
     }
 
     let topic = "when keys expired, which is not checked; a model can allow for that (--model)";
-    // An expiry can only excuse a violation.
-    let is_valid = false;
-    Some(Question::without_answers(topic, is_valid))
+    // An expiry can only excuse a violation, so the question concerns only an invalid verdict.
+    let doubts_valid_verdict = false;
+    Some(Question::without_answers(topic, doubts_valid_verdict))
 }
 
-/// The kinds of option that a field may be, by the parts of its name.
+/// The kinds of option that a field may be, by the parts of its name and by its values. `recognize`
+/// takes the first that has an effect. Each string here names a list of synonyms in `words.txt`.
 fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
     let is_named = |list: &str| parts.iter().any(|part| names_option(list, part));
     let lists = [
@@ -363,8 +380,9 @@ fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
 }
 
 /// Returns true if a field looks like an option, but only describes the test, as
-/// `"condition":"partitioned"` does. Its name or value must be vague, and an operation to which the
-/// option cannot apply must have it too.
+/// `"condition":"partitioned"` does. That takes two signs. The field's name or value is vague. And
+/// the field is also set on an operation that cannot have this option, such as a condition on a
+/// read.
 fn only_describes_test(
     kind: OptionKind,
     parts: &[String],
@@ -427,6 +445,7 @@ fn holds_option(list: &str, value: &Value) -> bool {
     }
 }
 
+/// Returns true if an operation can have this kind of option.
 fn applies_to(kind: OptionKind, op: &CompletedOp) -> bool {
     // The names of a model's operations carry a prefix during the import. Look at the name without
     // it.

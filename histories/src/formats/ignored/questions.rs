@@ -22,13 +22,21 @@
 //! | a time to live | `--field NAME=expiry` | invalid |
 //! | a sign that the call had no effect, or may have had none | `--outcome NAME:VALUE=fail` or `=info` | invalid |
 //!
-//! The parent module classifies the values of each field. A `Label` has one value for all
-//! operations of a name. A `Descriptive` field behaves like an id, a clock, or a property of the
-//! client or the key. Any other field is `Unexplained`. Fields with telling names, such as `ttl`,
-//! get a question of their own from the module `options`.
+//! A field that describes its operations is harmless, so the parent module looks for a *pattern* in
+//! its values. A `Label` has one value for all operations of a name. A `Descriptive` field behaves
+//! like an id, a clock, or a property of the client or the key. Any other field is `Unexplained`.
+//! Fields with telling names, such as `ttl`, get a question of their own from the module `options`.
+//!
+//! `add_questions` is the entry point. For each of the two verdicts, it goes like this:
+//!
+//! 1. `FieldProfile::open_field` collects the answers for one field. The methods `may_be_…` test
+//!    the rows of the table. A `FieldProfile` has the field's values (`column`), and pairs each
+//!    with its operation (`cells`). Only operations that succeeded count.
+//! 2. `ask_about` joins the answers of all fields into one question.
 //!
 //! In the code, a *query* is an operation that returns a value that it found, and a *miss* is a
-//! query that found nothing. All other operations are *updates*.
+//! query that found nothing. All other operations are *updates*. In the name of a field, as in
+//! `delete.answer`, "answer" means the system's response.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -74,22 +82,36 @@ struct OpenField<'a> {
     answers: Vec<Answer>,
 }
 
+/// The evidence of the reads on whether a field, such as `org`, separates the data.
+#[derive(Clone, Copy, PartialEq)]
+enum DataFlow {
+    /// Each read found data that its own `org` had written.
+    Apart,
+    /// Some read found data that only another `org` had written.
+    Across,
+    /// No read found data that was written in this log.
+    Unknown,
+}
+
+/// Returns true for `false` and 0, which may say that a call was refused.
 fn is_no(value: &Value) -> bool {
     matches!(value, Value::Bool(false) | Value::Int(0))
 }
 
 impl<'a> FieldProfile<'a> {
-    /// Returns the field with the answers that may change this verdict; `None` if there are none.
-    fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
+    /// Returns the field with the answers that may change the verdict `is_valid`, or `None` if
+    /// there are none.
+    fn open_field(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
         let column = self.column;
-        // A field that a single operation has is normally `Unexplained`. But a part of a response
-        // was no condition of the call, so it is not held against a valid verdict.
-        let is_one_enough = self.is_part_of_response() && is_valid;
-        let pattern = self.pattern(is_one_enough);
+        // If only one operation has the field, its values show no pattern, so it is `Unexplained`.
+        // Against a valid verdict, it would then be tried as a condition of the call. A part of the
+        // response cannot be such a condition, so it may count as a `Label`.
+        let may_be_label_if_single = self.is_part_of_response() && is_valid;
+        let pattern = self.pattern(may_be_label_if_single);
         let is_parameter = self.looks_like_parameter(pattern);
         let is_response_of_updates = self.may_be_response_of_updates();
-        // `may_matter` enables the last four rows of the table in the header.
-        let may_matter = match is_valid {
+        // Conditions and excuses fit almost any field, so they are tried only for a suspect one.
+        let is_suspect = match is_valid {
             true => pattern == Unexplained && self.may_be_condition(file),
             false => pattern == Unexplained || is_parameter || is_response_of_updates,
         };
@@ -101,14 +123,12 @@ impl<'a> FieldProfile<'a> {
         if is_response_of_updates || self.may_be_response_of_reads(file) {
             answers.push(field("result"));
         }
-        if may_matter {
+        if is_suspect {
             answers.extend(self.condition_answer(is_valid, file));
-        }
-        if may_matter && is_valid {
-            answers.extend(self.unmet_condition_answers());
-        }
-        if may_matter && !is_valid {
-            answers.extend(self.excuse_answers(is_parameter, file));
+            answers.extend(match is_valid {
+                true => self.unmet_condition_answers(),
+                false => self.excuse_answers(is_parameter, file),
+            });
         }
 
         if answers.is_empty() {
@@ -192,21 +212,25 @@ impl<'a> FieldProfile<'a> {
         /// Any recent time since 1970 is above this, even in seconds.
         const SINCE_1970_MIN: RawTime = 100_000_000;
 
-        // A parameter is a flag that only queries or only updates have, or a number that no query
-        // has.
+        // A parameter is either a flag or a limit. A flag is always true, and only queries or only
+        // updates have it. A limit is a number other than 0, which no query has. If all operations
+        // have it, its name must also end in a unit of time.
         let is_true = |it: &Value| *it == Value::Bool(true);
         let is_flag = self.is_on_updates != self.is_on_queries && self.column.all(is_true);
         let is_nonzero = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
-        let may_be_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
-        let is_limit = || may_be_limit && self.column.all(is_nonzero);
+        let is_placed_like_limit =
+            !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
+        let is_limit = || is_placed_like_limit && self.column.all(is_nonzero);
         if !is_flag && !is_limit() {
             return false;
         }
 
-        // A deadline lies after the start of its call. The two may have different units, so any
-        // time since 1970 counts too. `parse_time` returns the number multiplied by `UNIT`.
+        // A deadline lies after the start of its call. But the two may have different units, such
+        // as seconds and nanoseconds. So any number that is large enough for a time since 1970
+        // counts too. `parse_time` returns the number multiplied by `UNIT`.
         let is_deadline = |(op, it): (&CompletedOp, _)| {
-            parse_time(it).map(|it| it / UNIT) > Some(op.span[0].min(SINCE_1970_MIN))
+            let [start, _] = op.span;
+            parse_time(it).is_some_and(|it| it / UNIT > start.min(SINCE_1970_MIN))
         };
         match pattern {
             Label => true,
@@ -227,7 +251,8 @@ impl<'a> FieldProfile<'a> {
             let mut fields = op.begin.extras().ignored.iter();
             op.begin.f != "txn" && fields.any(|(name, _)| name == column.name)
         };
-        // A part of the key is a repeating name that every request has.
+        // A part of the key is a text or a whole number, some of its values repeat, and every
+        // request has it.
         let has_names = !self.is_part_of_response() && column.has_names() && column.repeats();
         if !has_names || !self.is_everywhere || !self.cells().all(is_in_request) {
             return false;
@@ -237,27 +262,27 @@ impl<'a> FieldProfile<'a> {
             // Jepsen's tests often add fields, so a valid verdict is not doubted for one.
             Unexplained => !(file.is_jepsens && is_valid),
             // The field seems harmless, and the calls have a key already. So demand clear signs of
-            // a tenant: it has several clients, shares keys with other tenants, and reads only its
-            // own data. `constant_in` returns the number of clients or keys, if the field has one
-            // value for each.
+            // a tenant: it is more than another name for a client, shares keys with other tenants,
+            // updates some key twice, and reads only its own data. `constant_in` returns the number
+            // of clients or keys, if the field has one value for each.
             Descriptive if file.has_keys => {
                 let only_renames_clients =
                     self.constant_in(|it| it.client) == Some(column.values.len());
                 let shares_keys = || self.constant_in(|it| &it.key).is_none();
-                // `is_reused` is true if one value of the field has updated some key twice.
+                let updates_key_twice = || self.is_reused();
                 !only_renames_clients
                     && shares_keys()
-                    && self.is_reused()
-                    && self.keeps_data_apart() == Some(true)
+                    && updates_key_twice()
+                    && self.data_flow() == DataFlow::Apart
             }
             // The calls have no key, so this field may be it, unless a read disproves that.
-            Descriptive => !is_valid && self.keeps_data_apart() != Some(false),
+            Descriptive => !is_valid && self.data_flow() != DataFlow::Across,
         }
     }
 
-    /// Returns whether every value that was read was also written with the same value of this
-    /// field; `None` if no read shows that.
-    fn keeps_data_apart(&self) -> Option<bool> {
+    /// Finds out whether reads return data that was written under another value of this field.
+    fn data_flow(&self) -> DataFlow {
+        // Each key and value that was written: alone, and with the value of this field.
         let (mut written, mut written_with) = (HashSet::new(), HashSet::new());
         for (op, field) in self.cells() {
             written.insert((&op.begin.key, op.written()));
@@ -266,8 +291,14 @@ impl<'a> FieldProfile<'a> {
         let reads = self.cells().filter(|(op, _)| op.is_query && !op.is_miss());
         let reads = reads.map(|(op, field)| ((&op.begin.key, op.end.result()), field));
         let explained = reads.filter(|(data, _)| written.contains(data));
-        // `false` sorts first, so the minimum is true only if all are.
-        explained.map(|read| written_with.contains(&read)).min()
+        let mut flow = DataFlow::Unknown;
+        for read in explained {
+            if !written_with.contains(&read) {
+                return DataFlow::Across;
+            }
+            flow = DataFlow::Apart;
+        }
+        flow
     }
 
     /// Returns true if the field may be the amount of a counter's operation that has none, or only
@@ -326,7 +357,8 @@ impl<'a> FieldProfile<'a> {
         }
 
         let holds_values = column.all(|it| file.written.contains(it));
-        if column.name.ends_with(".answer") {
+        let is_whole_response = column.name.ends_with(".answer");
+        if is_whole_response {
             let names_in_file = file.meanings.words_for(f).into_iter();
             return holds_values.then(|| {
                 names_in_file
@@ -334,13 +366,16 @@ impl<'a> FieldProfile<'a> {
                     .collect()
             });
         }
-        // Of two writes that expect the same version, one must fail, even if nobody reads them.
+
+        // The field may also hold versions. `is_reused` is true if two writes of one key have
+        // succeeded with the same value in it. If that is the version that they expect, one should
+        // have failed.
         let may_be_broken = is_valid && self.is_reused();
         (holds_values || may_be_broken).then(|| field_answer(column.name, "condition"))
     }
 
-    /// Returns the answers that make the outcome unknown for the calls with one value of the field,
-    /// or with any.
+    /// Returns the answers `--outcome NAME:VALUE=info`, which say that the calls with this value
+    /// may have had no effect.
     fn unknown_outcome_answers(&self, is_parameter: bool) -> Vec<Answer> {
         let values = &self.column.values;
         // A small number on a write is a version or a limit, and so is a numeric parameter. Neither
@@ -355,8 +390,9 @@ impl<'a> FieldProfile<'a> {
         let is_tried = |it: &&&Value| may_refuse && !has_many && !is_no(it);
         let each = values.iter().filter(is_tried).map(|it| it.to_text());
 
-        // `*` stands for any value. It replaces many values. It also covers queries that ask for
-        // old states in several ways.
+        // `*` stands for any value, and is tried if there are too many values. It is also tried for
+        // a field of queries with several values, such as `stale` and `cached`. Each may allow an
+        // old state, so excusing only one would not be enough.
         let varies_on_queries = !self.is_on_updates && values.len() > 1;
         let tries_any = (may_refuse && has_many) || varies_on_queries;
         let all = each.chain(tries_any.then(|| "*".to_owned()));
@@ -382,7 +418,7 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
 
     let ops = completed_ops(pairs);
     let mut fields = fields_in_question(&ops, parsed.is_jepsens);
-    fields.retain(|it| !it.cells.is_empty() && !is_settled(it.name, meanings));
+    fields.retain(|it| !it.cells.is_empty() && !is_answered(it.name, meanings));
     let counts = count_by_name(ops.iter());
     let file = FileFacts {
         written: ops.iter().filter_map(CompletedOp::written).collect(),
@@ -401,7 +437,7 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     for is_valid in [true, false] {
         let open = profiles
             .iter()
-            .filter_map(|it| it.meanings(is_valid, &file));
+            .filter_map(|it| it.open_field(is_valid, &file));
         let mut open: Vec<OpenField> = open.collect();
         let about_options = ask_about_options(&options, is_valid, &context, &mut open);
         if !open.is_empty() {
@@ -414,8 +450,9 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     }
 }
 
-/// Returns the questions about the fields with telling names. A field gets only one question, so
-/// each takes its field out of `open`, and adopts its answers.
+/// Returns the questions about the *options*: the fields with telling names, such as `ttl`. A field
+/// gets only one question. So if an option is also in `open`, it is removed there, and its answers
+/// move to the option's question.
 fn ask_about_options(
     options: &[OptionField],
     is_valid: bool,
@@ -454,14 +491,15 @@ fn fields_in_question<'a>(ops: &[CompletedOp<'a>], is_jepsens: bool) -> Vec<Colu
 
 /// Returns true if the user has answered the question about a field. The field may still be left
 /// over, because an amount or a condition only applies to some operations.
-fn is_settled(name: &str, meanings: &Meanings) -> bool {
-    let is_tried = matches!(
+fn is_answered(name: &str, meanings: &Meanings) -> bool {
+    let has_meaning = matches!(
         meanings.field(name),
         Some("key" | "amount" | "condition" | "expiry" | "result")
     );
-    is_tried || meanings.explains(name)
+    has_meaning || meanings.explains(name)
 }
 
+/// Returns the names of the fields that may be a part of the key.
 fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
     let is_key = |it: &&OpenField| it.answers.contains(&field_answer(it.column.name, "key"));
     let tried = open.iter().take(FIELDS_MAX);

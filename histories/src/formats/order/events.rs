@@ -19,6 +19,9 @@
 //! one at the same time. Any sequence puts one of these events first, which the log does not prove.
 //! The parent module solves that for whole calls. So the events are paired into calls, and ordered
 //! there. This may split a client into several processes, so that its calls can overlap.
+//!
+//! In this file, a *position* is the index of an event in the order of the lines.
+//! `sort_mixed_lines`, at the end, is a separate and earlier step of the import.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -127,16 +130,13 @@ impl EventLog<'_> {
 
         // Case 3: without usable times, only the lines give an order.
         if self.lacks_times || times.clone().all(|time| time == 0) {
-            // If that order is not real, it may cause a false violation. There is no other order to
-            // try, so such a question is open-ended: the verdict stays unknown until the user
-            // confirms the lines.
-            let (is_valid, is_open_ended) = (false, true);
+            // If that order is not real, it may cause a false violation.
             if evidence.has_several_files {
                 let topic = "whether each file began after the one before: they have no times";
-                history.ask(Question::new(topic, [BY_LINES]).limited_to(is_valid, is_open_ended));
+                ask_to_confirm_lines(topic, history);
             } else if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
-                history.ask(Question::new(topic, [BY_LINES]).limited_to(is_valid, is_open_ended));
+                ask_to_confirm_lines(topic, history);
             }
             return arrangement;
         }
@@ -162,9 +162,11 @@ impl EventLog<'_> {
                 .sort_unstable_by_key(|at| ((self.mark_at)(*at as usize).time, *at));
         }
 
-        // Sorting is not enough if there are ties. Nor is it after a step back, where it may have
-        // mixed up a client's starts and ends. Nor is it if some clients' times have fewer digits
-        // than others, because 5 may then be later than 5.3.
+        // The sorted order is not certain in three cases:
+        //
+        // - After a step back, sorting may have mixed up a client's starts and ends.
+        // - There are ties.
+        // - Some clients' times have fewer digits than others, so 5 may be later than 5.3.
         let is_order_open = step_back.is_some()
             || self.has_ties(&arrangement.positions)
             || evidence.has_mixed_resolutions();
@@ -172,9 +174,9 @@ impl EventLog<'_> {
             return arrangement;
         }
 
-        // `verify` first asks for a guess (`Ties::Guessed`), and the sorted order is one. The flag
-        // tells it that a violation may be due to the guess. It then reads the file again, without
-        // guessing.
+        // `verify` first asks for any plausible order (`Ties::Guessed`), and the sorted order will
+        // do. `is_guessed` tells it that a violation may be due to the guess. It then reads the
+        // file again, without guessing.
         if step_back.is_none() && evidence.ties() == Ties::Guessed {
             history.open_order.is_guessed = true;
         } else if let Some(arranged) = self.arrange_as_calls(evidence, history) {
@@ -222,11 +224,11 @@ impl EventLog<'_> {
         if !is_declared {
             let topic = "whether the clients' clocks agree (time), or the order of the lines is real (file)";
             let mut question = Question::new(topic, [BY_TIMES, BY_LINES]);
-            // The order of buffered lines is arbitrary, so a violation in it says nothing against a
-            // valid verdict.
+            // Buffered lines are in an arbitrary order, which may show a false violation. So if the
+            // history is valid by its times, do not try the order of the lines.
             if self.has_buffered_lines() {
-                let (is_valid, is_open_ended) = (false, false);
-                question = question.limited_to(is_valid, is_open_ended);
+                let (if_valid, is_open_ended) = (false, false);
+                question = question.limited_to(if_valid, is_open_ended);
             }
             history.ask(question);
         }
@@ -234,9 +236,9 @@ impl EventLog<'_> {
 
     /// Returns true if the times prove that some line was written late.
     ///
-    /// Take the lines `b at 50`, `a at 20`, `a at 30`. The second follows the first, so it was
-    /// written at 50 or later. But `a` went on to its next event at 30, so it cannot have waited
-    /// for that line.
+    /// Take the lines `b at 50`, `a at 20`, `a at 30`. The second line follows the first, so it was
+    /// written at 50 or later. But `a` had its next event at 30, before that line was written. So
+    /// the line must have waited in a buffer.
     fn has_buffered_lines(&self) -> bool {
         let mut latest = 0;
         // For each client, the earliest time at which its previous line can have been written.
@@ -247,39 +249,43 @@ impl EventLog<'_> {
         })
     }
 
-    /// Counts the places where a new log begins, in a file that concatenates several logs of one
-    /// test.
+    /// Counts the *joins* in a file that concatenates several logs of one test: the positions at
+    /// which a further log begins.
     ///
-    /// Such a place has two signs. No client of the previous log appears again, and the time goes
+    /// A join has two signs. No client of the previous log appears again, and the time goes
     /// far back. Small steps back may also occur within one log, because several threads read one
     /// clock. Published logs have steps of up to a millisecond.
     fn count_joins(&self) -> usize {
         let events = self
             .marks()
             .filter_map(|it| Some((it.client?, RawTime::from(it.time))));
-        let mut last_places = FxHashMap::default();
-        for (place, (client, _)) in events.clone().enumerate() {
-            last_places.insert(client, place);
+        let mut last_index_of = FxHashMap::default();
+        for (index, (client, _)) in events.clone().enumerate() {
+            last_index_of.insert(client, index);
         }
 
-        // The current log extends at least to `log_end`, the last place of any of its clients.
+        // The current log extends at least to `log_end`, the last event of any of its clients. Its
+        // times so far range from `earliest` to `latest`.
         let mut log_end = 0;
         let (mut earliest, mut latest) = (RawTime::MAX, 0);
         let mut joins = 0;
-        for (place, (client, time)) in events.enumerate() {
+        for (index, (client, time)) in events.enumerate() {
+            // This is negative if the time goes forward.
             let back = latest - time;
-            // Logs of one test cover about the same times. So the next one begins near the start of
-            // the current one: accept any time in its first half.
-            if place > log_end && back > 0 && back >= (latest - earliest) / 2 {
+            // Logs of one test cover about the same times, so the next one begins near the start of
+            // the current one. The time must go back by at least half of the current log's range.
+            if index > log_end && back > 0 && back >= (latest - earliest) / 2 {
                 joins += 1;
                 (earliest, latest) = (RawTime::MAX, 0);
             }
             (earliest, latest) = (earliest.min(time), latest.max(time));
-            log_end = log_end.max(last_places.get(&client).copied().unwrap_or(0));
+            log_end = log_end.max(last_index_of.get(&client).copied().unwrap_or(0));
         }
         joins
     }
 
+    /// Returns whether the log has a tie. `positions` is its order by time, as in `Arrangement`,
+    /// and so is empty if the lines are sorted already.
     fn has_ties(&self, positions: &[u32]) -> bool {
         let mut ties = TieFinder::default();
         (0..self.count).any(|at| {
@@ -298,8 +304,8 @@ impl EventLog<'_> {
         let sessions = order_calls(&mut calls, evidence, history);
 
         let mut events = Vec::with_capacity(self.count);
-        for (place, kind) in order_events(&calls) {
-            let call = &calls[place as usize];
+        for (call_index, kind) in order_events(&calls) {
+            let call = &calls[call_index as usize];
             let position = match kind {
                 Kind::Invoke => call.place,
                 _ => ends[call.place as usize],
@@ -322,13 +328,13 @@ impl EventLog<'_> {
         })
     }
 
-    /// Pairs the events into calls. Also returns, at the position of each start, the position of
-    /// its end.
+    /// Pairs the events into calls, or returns `None` if they do not pair. The `place` of a call is
+    /// the position of its start. The second list has the position of its end at that index.
     fn pair_up(&self) -> Option<(Vec<CallSpan>, Vec<u32>)> {
         let mut calls: Vec<CallSpan> = Vec::new();
         let mut ends = vec![0; self.count];
         let mut open = FxHashMap::default();
-        for (Mark { time, client, kind }, place) in self.marks().zip(0..) {
+        for (Mark { time, client, kind }, position) in self.marks().zip(0..) {
             if client.is_none() {
                 continue;
             }
@@ -344,7 +350,7 @@ impl EventLog<'_> {
                     // `order_calls` fills in these two fields.
                     takes_turn: false,
                     turn_rank: 0,
-                    place,
+                    place: position,
                 });
                 continue;
             }
@@ -354,10 +360,18 @@ impl EventLog<'_> {
                 return None;
             }
             (call.end, call.outcome) = (Some(time), kind);
-            ends[call.place as usize] = place;
+            ends[call.place as usize] = position;
         }
         Some((calls, ends))
     }
+}
+
+/// Asks whether the order of the lines is real, but only if the history turns out invalid. There is
+/// no other order to try, so the question is open-ended: the verdict stays unknown until the user
+/// confirms the lines.
+fn ask_to_confirm_lines(topic: &'static str, history: &mut History) {
+    let (if_valid, is_open_ended) = (false, true);
+    history.ask(Question::new(topic, [BY_LINES]).limited_to(if_valid, is_open_ended));
 }
 
 /// Finds a tie: a start that follows another client's end, and has the same time.
@@ -407,10 +421,11 @@ pub(in crate::formats) fn sort_mixed_lines(records: &mut [OpRecord]) -> ParseRes
         return Ok(());
     }
 
-    let mut seen = FxHashSet::default();
+    // Sorting cannot order two events of one client that have the same time.
+    let mut client_times = FxHashSet::default();
     let mut of_clients = records.iter().filter(|it| !it.is_nemesis());
-    if let Some(twin) = of_clients.find(|it| !seen.insert((it.client, it.begin))) {
-        return Err(twin.place.expected(
+    if let Some(ambiguous) = of_clients.find(|it| !client_times.insert((it.client, it.begin))) {
+        return Err(ambiguous.place.expected(
             "the lines of each client in their order, or finer times: this one has the time of another, so \
              it is unclear which start belongs to which end",
         ));

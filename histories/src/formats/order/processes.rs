@@ -8,6 +8,15 @@
 //! - Two calls of one session may overlap. Threads may share the name, or the calls have equal
 //!   times and the parent module has left their order open.
 //!
+//! For example, if the highest client in the log is 3:
+//!
+//! ```text
+//! client 3, from 1 to 2, ok     process 3
+//! client 3, from 3 on, info     process 3
+//! client 3, from 5 to 8, ok     process 4, which begins a new session
+//! client 3, from 7 to 9, ok     process 5, in the same session
+//! ```
+//!
 //! There are two entry points. `assign` takes whole calls with their times, and handles both cases.
 //! `Sessions::process_of` takes single events that are in their final order, so only the first case
 //! arises. Both produce a `SessionMap`, from which reports get the client of each added process.
@@ -60,10 +69,11 @@ impl ProcessPool {
 
 /// Replaces the client of each call with its process. The calls are sorted by their starts.
 pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMap {
-    let mut numbers = Sessions::new(calls.iter().filter_map(|call| call.client));
-    // The pool of each client's current session. It is `None` after an unknown outcome.
+    let mut allocator = Sessions::new(calls.iter().filter_map(|call| call.client));
+    // The pool of each client's current session. A client has no entry before its first call, and
+    // the entry `None` after an unknown outcome.
     let mut pools: FxHashMap<u64, Option<ProcessPool>> = FxHashMap::default();
-    let mut resumed = 0;
+    let mut later_sessions = 0;
 
     for call in calls.iter_mut() {
         let Some(client) = call.client else { continue };
@@ -72,11 +82,11 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
             None => client,
             // The first call of a new session.
             Some(None) => {
-                resumed += 1;
-                numbers.add_process(client)
+                later_sessions += 1;
+                allocator.add_process(client)
             }
             Some(Some(pool)) => pool.take_idle(call).unwrap_or_else(|| {
-                let process = numbers.add_process(client);
+                let process = allocator.add_process(client);
                 // Checkers that care about sessions need to know that these processes belong
                 // together.
                 history.sessions.insert(process, pool.first);
@@ -100,9 +110,9 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
         }
     }
 
-    history.notes.extend(sessions_note(resumed));
+    history.notes.extend(sessions_note(later_sessions));
     assign_unnamed(calls);
-    numbers.added
+    allocator.added
 }
 
 /// Gives each call without a client the lowest process that is idle.
@@ -119,7 +129,10 @@ fn assign_unnamed(calls: &mut [CallSpan]) {
         }
         let Reverse(process) = idle.pop().unwrap_or(Reverse(next));
         next = next.max(process + 1);
-        busy.extend((!call.is_open()).then_some(Reverse((call.end, process))));
+        // After an unknown outcome, a process never becomes idle again.
+        if !call.is_open() {
+            busy.push(Reverse((call.end, process)));
+        }
         call.client = Some(process);
     }
 }
@@ -135,7 +148,7 @@ fn sessions_note(count: usize) -> Option<String> {
 /// `process_of`, it also tracks each client's current session.
 pub(in crate::formats) struct Sessions {
     next: u64,
-    /// By client, its current process, and whether its next invocation needs a new one.
+    /// By client, its current process, and true if that process has had an unknown outcome.
     current: FxHashMap<u64, (u64, bool)>,
     /// The client of each process that was added.
     added: SessionMap,
@@ -152,9 +165,9 @@ impl Sessions {
 
     /// Returns the process of a client's next event.
     pub(in crate::formats) fn process_of(&mut self, client: u64, kind: Kind) -> u64 {
-        let (process, is_over) = self.current.entry(client).or_insert((client, false));
-        if kind != Kind::Invoke || !*is_over {
-            *is_over |= kind == Kind::Info;
+        let (process, has_had_info) = self.current.entry(client).or_insert((client, false));
+        if kind != Kind::Invoke || !*has_had_info {
+            *has_had_info |= kind == Kind::Info;
             return *process;
         }
 

@@ -25,16 +25,19 @@ impl History {
     /// process must be known to make one call at a time, and not to be several threads with one
     /// name.
     ///
-    /// The `favoured` process always keeps the order of its own calls, which a violation may depend
-    /// on. One process can do so without ordering anything else. A second would need a guess again.
+    /// A violation may depend on the order of one process's own calls, so the `favoured` process is
+    /// never split. In the module's example, `a` could keep both its calls, while the new call of
+    /// `b` moves and overlaps both. That claims no order between `a` and `b`. It works for only one
+    /// process: to keep both, one of them would have to go first.
     ///
     /// # Errors
     ///
     /// If invocations and completions do not match.
     pub fn in_proved_order(mut self, favoured: Option<u64>) -> Result<History, HistoryError> {
         let pairs = self.pairs()?;
+        // The source of an event says where in the file it came from.
         let (events, sources) = self.take_events();
-        let mut calls = Vec::from_iter(pairs.iter().zip(0..).map(|(pair, place)| {
+        let mut calls = Vec::from_iter(pairs.iter().zip(0..).map(|(pair, pair_index)| {
             let (begin, end) = (
                 &events[pair.invoked as usize],
                 pair.completed.map(|it| &events[it as usize]),
@@ -47,15 +50,16 @@ impl History {
                 // `order_calls` fills in these two fields.
                 takes_turn: false,
                 turn_rank: 0,
-                place,
+                place: pair_index,
             }
         }));
 
-        // `order_calls` numbers its new processes from `last + 1`. This history may be an excerpt,
-        // so the whole log may have used those numbers already. Drop their entries in `sessions`,
-        // which says from which process each was split.
-        let last = calls.iter().filter_map(|it| it.client).max();
-        self.sessions.retain(|process, _| Some(*process) <= last);
+        // `order_calls` gives its new processes the numbers after the highest one in use. This
+        // history may be an excerpt, so the whole log may have used those numbers already. They
+        // would then have stale entries in `sessions`, which says from which process each was
+        // split.
+        let highest = calls.iter().filter_map(|it| it.client).max();
+        self.sessions.retain(|process, _| Some(*process) <= highest);
 
         let evidence = Evidence {
             ties: Some(Ties::Proved),
@@ -74,8 +78,8 @@ impl History {
         }
 
         // Rebuild the events in the new order, and merge in those of the nemesis.
-        for (place, kind) in order_events(&calls) {
-            let call = &calls[place as usize];
+        for (call_index, kind) in order_events(&calls) {
+            let call = &calls[call_index as usize];
             let pair = pairs[call.place as usize];
             let at = if kind == Kind::Invoke {
                 Some(pair.invoked)
@@ -104,11 +108,17 @@ impl History {
 
     /// Returns a copy in which each call that may repeat another line is optional. If the copy is
     /// invalid, so is the log, whether such lines are kept or dropped.
+    ///
+    /// Returns `None` if the history is malformed or empty, if some call has no line in a file, or
+    /// if the numbers for new processes run out.
     pub fn with_optional_repeats(&self) -> Option<History> {
         let calls = self.operations().ok()?;
-        let mut unused_process = calls.iter().map(|it| it.process).max()?;
+        let mut highest_process = calls.iter().map(|it| it.process).max()?;
 
-        let (mut seen, mut removed) = (FxHashSet::default(), FxHashSet::default());
+        let mut distinct_calls = FxHashSet::default();
+        // The indices of the events to drop.
+        let mut removed = FxHashSet::default();
+        // The new process of each call that loses its completion, by the index of its invocation.
         let mut left_open = FxHashMap::default();
         for call in calls {
             let origin = self.origin(call.invoked, call.completed)?;
@@ -121,7 +131,8 @@ impl History {
                 call.argument,
                 format!("{:?}", call.outcome),
             );
-            if seen.insert((client, origin.start, origin.end, content)) {
+            let is_new = distinct_calls.insert((client, origin.start, origin.end, content));
+            if is_new {
                 continue;
             }
 
@@ -132,20 +143,20 @@ impl History {
             if has_no_effect {
                 removed.insert(call.invoked);
             } else {
-                unused_process = unused_process.checked_add(1)?;
-                left_open.insert(call.invoked, Process::Client(unused_process));
+                highest_process = highest_process.checked_add(1)?;
+                left_open.insert(call.invoked, Process::Client(highest_process));
             }
         }
 
-        let mut rest = self.clone();
-        for event in &mut rest.events {
+        let mut copy = self.clone();
+        for event in &mut copy.events {
             if let Some(own) = left_open.get(&event.index) {
                 event.process = *own;
             }
         }
-        rest.retain_events(|it| !removed.contains(&it.index));
-        rest.order_by_time();
-        Some(rest)
+        copy.retain_events(|it| !removed.contains(&it.index));
+        copy.order_by_time();
+        Some(copy)
     }
 
     /// Withdraws the question whether a repeated line is a second call. The import has added it to

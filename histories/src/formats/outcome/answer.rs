@@ -14,6 +14,19 @@
 //! parent module first lets an [`AnswerStyle`] observe the records, which yields the file's rules.
 //! It then passes each call, as a `PendingAnswer`, to `resolve_answer`.
 //!
+//! `resolve_answer` has four numbered steps, and uses the functions that follow it:
+//!
+//! | function | handles |
+//! |---|---|
+//! | `outcome_of_status_response` | a read whose response is only a status, next to its value |
+//! | `unwrap_answer` | an object or a word, which may report a failure |
+//! | `result_of_success` | the bare response of a successful call, with the help of the next two |
+//! | `has_swapped` | the response of a cas |
+//! | `result_of_update` | the response of any other update |
+//!
+//! A response may have a field of its own (`has_response_field`). Otherwise the log is in Jepsen's
+//! style, where the response is the `value` of a completion, and may only repeat the argument.
+//!
 //! `words: Vocabulary` gives each status word a `Meaning`:
 //!
 //! | meaning | example |
@@ -50,9 +63,10 @@ const SWAP_ANSWER: &str = "swap.answer";
 /// The conventions for responses that all operations of a file show together.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct AnswerRules {
-    /// True if an earlier decision needs revising. A long file is read in batches, and the latest
-    /// records may change the meaning of a response in an earlier batch.
-    has_revision: bool,
+    /// True if the latest records change the meaning of a response that is already resolved, as
+    /// when a client writes the text `timeout`. That can happen if a long file is read in batches.
+    /// The rules then differ from those of the first batch, so the file is read again as a whole.
+    changes_earlier_answer: bool,
     /// True if clients wrote objects. An object in a response is then a value, and is not
     /// unwrapped.
     writes_objects: bool,
@@ -60,12 +74,7 @@ pub struct AnswerRules {
     writes_others: bool,
     /// True if the responses of a cas have numbers other than 0 and 1.
     has_cas_numbers: bool,
-    /// The numbers that writes returned:
-    ///
-    /// - `None`: there are none, or some are no HTTP codes.
-    /// - `Some(true)`: all are HTTP codes, and one means success.
-    /// - `Some(false)`: all look like HTTP codes, but none means success. They may be revisions.
-    speaks_http: Option<bool>,
+    write_numbers: WriteNumbers,
     /// True if some read returned a number that is not an HTTP code. A read's number that looks
     /// like a code, such as 404, is then a value too.
     reads_answer_values: bool,
@@ -74,6 +83,19 @@ pub struct AnswerRules {
     pub(super) numbers: NumberMeanings,
     /// True if messages are polled with their offsets.
     has_offsets: bool,
+}
+
+/// The meaning of the numbers that writes returned.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum WriteNumbers {
+    /// There are none, or some cannot be HTTP codes.
+    #[default]
+    NotHttp,
+    /// All look like HTTP codes, but none means success. They may be something else, such as the
+    /// revisions of a store.
+    MaybeHttp,
+    /// All are HTTP codes, and at least one means success.
+    Http,
 }
 
 /// Resolves responses by the rules that the records so far show.
@@ -90,10 +112,11 @@ pub struct AnswerStyle {
     has_cas_no: bool,
     /// True if some cas has returned yes.
     has_cas_yes: bool,
-    /// True if some cas had no response, and was interpreted by the two fields above.
+    /// True if some cas had no response. `has_swapped` has then gone by the two fields above, so a
+    /// later change of them may change its meaning.
     has_silent_cas: bool,
     /// True if a write returned a number that is not an HTTP code.
-    has_other_codes: bool,
+    has_non_http_number: bool,
 
     /// True if a swap returned nil, and the user has not said whether that is the previous value.
     has_unclear_swap: bool,
@@ -121,7 +144,8 @@ impl Restated {
     }
 }
 
-/// Returns true if a text may be a word or a sentence about an outcome. Most values are not.
+/// Returns true if a text may be a word or a sentence about an outcome. A single word with a digit,
+/// such as `v17`, is a value.
 fn may_be_status(text: &str) -> bool {
     text.len() <= 1 << 10
         && (is_nothing(text)
@@ -230,11 +254,12 @@ impl AnswerStyle {
                 self.observe_answer(&record.f, answer);
             }
         }
-        if self.has_other_codes {
-            self.rules.speaks_http = None;
+        if self.has_non_http_number {
+            self.rules.write_numbers = WriteNumbers::NotHttp;
         }
     }
 
+    /// Updates the rules with one response to the operation `f`.
     fn observe_answer(&mut self, f: &str, answer: &Value) {
         if is_cas(f) {
             match parse_bool(answer) {
@@ -244,7 +269,7 @@ impl AnswerStyle {
                         false => &mut self.has_cas_no,
                     };
                     let was_seen = std::mem::replace(is_seen, true);
-                    self.rules.has_revision |= self.has_silent_cas && !was_seen;
+                    self.rules.changes_earlier_answer |= self.has_silent_cas && !was_seen;
                 }
                 None => self.rules.has_cas_numbers |= matches!(answer, Value::Int(_)),
             }
@@ -255,8 +280,13 @@ impl AnswerStyle {
         if let Value::Int(number) = *answer
             && is_write(&in_lower_case(f))
         {
-            self.has_other_codes |= !is_http(number);
-            self.rules.speaks_http = Some(self.rules.speaks_http == Some(true) || number < 300);
+            self.has_non_http_number |= !is_http(number);
+            let has_success = self.rules.write_numbers == WriteNumbers::Http || number < 300;
+            self.rules.write_numbers = if has_success {
+                WriteNumbers::Http
+            } else {
+                WriteNumbers::MaybeHttp
+            };
         }
     }
 
@@ -270,6 +300,7 @@ impl AnswerStyle {
         }
     }
 
+    /// Records the argument of a call, so that a response with the same text counts as a value.
     fn add_written(&mut self, value: &Value) {
         match value {
             Value::Null => {}
@@ -284,7 +315,7 @@ impl AnswerStyle {
         if let Value::Text(text) = value
             && may_be_status(text)
         {
-            self.rules.has_revision |= self.status_texts.contains(text);
+            self.rules.changes_earlier_answer |= self.status_texts.contains(text);
             self.written_texts.insert(text.clone());
         }
     }
@@ -292,32 +323,35 @@ impl AnswerStyle {
     /// Rewrites a successful call as another operation, if only that one checks its response.
     pub(super) fn restate(
         &mut self,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         answer: &Value,
         words: &Vocabulary,
     ) -> Option<Restated> {
         // A delete that returns the removed value is a cas from that value to nil.
-        if self.rules.numbers.is_removed_value(it) {
+        if self.rules.numbers.is_removed_value(call) {
             return Some(Restated::cas(answer.clone(), Value::Null));
         }
 
         // To a specification, a swap that returns nil has an unknown result. If the user says that
         // it found no value, it is a cas from nil.
-        if it.f == "swap" && *answer == Value::Null {
+        if call.f == "swap" && *answer == Value::Null {
             let meaning = words.meanings.field(SWAP_ANSWER);
             self.has_unclear_swap |= meaning.is_none();
-            let new = it.argument.clone().filter(|_| meaning == Some("result"))?;
+            let new = call
+                .argument
+                .clone()
+                .filter(|_| meaning == Some("result"))?;
             return Some(Restated::cas(Value::Null, new));
         }
 
         // An addition that returns the new value is an `add-and-get`.
-        let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
+        let (Some(Value::Int(by)), Value::Int(_)) = (&call.argument, answer) else {
             return None;
         };
-        let is_less = || canonical_name(&["decrement"], &it.f).is_some();
-        self.rules.numbers.is_new_value(&it.f).then(|| Restated {
+        let is_decrement = || canonical_name(&["decrement"], &call.f).is_some();
+        self.rules.numbers.is_new_value(&call.f).then(|| Restated {
             f: ADD_AND_GET,
-            argument: Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })),
+            argument: Value::Int(by.saturating_mul(if is_decrement() { -1 } else { 1 })),
             answer: answer.clone(),
         })
     }
@@ -342,18 +376,18 @@ impl AnswerStyle {
     /// the response reveals another one. `outcome` begins as the one that the status fields state.
     pub(super) fn resolve_answer(
         &mut self,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         mut answer: Option<Value>,
         outcome: &mut Kind,
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
-        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
-        let f = in_lower_case(&it.f);
+        let argument = call.argument.as_ref().unwrap_or(&Value::Null);
+        let f = in_lower_case(&call.f);
 
         // 1. A read's response may be only a status, as in `"value":7,"result":"OK"`. The value is
         //    then in `argument`, and step 4 returns it.
-        if it.is_read
-            && it.has_response_field
+        if call.is_read
+            && call.has_response_field
             && *outcome == Kind::Ok
             && let Some(given) = &answer
             && let Some(kind) = self.outcome_of_status_response(given, argument, words)
@@ -363,31 +397,34 @@ impl AnswerStyle {
         }
 
         // 2. The response of a call that seems successful may still report a failure. The exception
-        //    is an id that was generated in Maelstrom, which may be any value.
-        let is_id = it.is_jepsens_ok && f == "generate";
+        //    is a generated id that ended with Jepsen's `:ok`, as in Maelstrom. That may be any
+        //    value.
+        let is_id = call.is_jepsens_ok && f == "generate";
         if !is_id && let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
             // The user has given this response an outcome, with `--outcome`.
-            if !it.is_read
-                && it.has_response_field
+            if !call.is_read
+                && call.has_response_field
                 && let Some(kind) = words.user_outcome(&given.to_text())
             {
                 *outcome = kind;
                 return Ok(argument.clone());
             }
-            if may_hold_status(given, it.has_response_field || it.is_read) {
+            if may_hold_status(given, call.has_response_field || call.is_read) {
                 // A word or an object. Only the user can override Jepsen's `:ok`.
-                let reported = self.unwrap_answer(&f, it, given, words)?;
-                if !it.is_jepsens_ok || words.user_outcome(&given.to_text()).is_some() {
+                let reported = self.unwrap_answer(&f, call, given, words)?;
+                if !call.is_jepsens_ok || words.user_outcome(&given.to_text()).is_some() {
                     *outcome = reported;
                 }
-            } else if it.has_response_field
+            } else if call.has_response_field
                 && is_write(&f)
-                && let (Some(has_success_code), Value::Int(_)) = (self.rules.speaks_http, &*given)
+                && self.rules.write_numbers != WriteNumbers::NotHttp
+                && matches!(*given, Value::Int(_))
             {
-                // An HTTP code.
+                // An HTTP code. Unless the file surely has such codes, ask before failing a write.
+                let is_surely_http = self.rules.write_numbers == WriteNumbers::Http;
                 match words.classify_field(StatusKind::Http, given) {
                     Meaning::Outcome(Kind::Ok) => {}
-                    _ if !has_success_code => return it.ask_meaning(&f, given),
+                    _ if !is_surely_http => return call.ask_meaning(&f, given),
                     Meaning::Outcome(kind) => *outcome = kind,
                     _ => *outcome = Kind::Fail,
                 }
@@ -407,12 +444,12 @@ impl AnswerStyle {
         if *outcome != Kind::Ok {
             // An unsuccessful call has no result. As in Jepsen, its completion repeats the
             // argument.
-            let repeated = it.has_response_field.then(|| argument.clone());
+            let repeated = call.has_response_field.then(|| argument.clone());
             return Ok(repeated.or(answer).unwrap_or_default());
         }
 
         // 4. The call has succeeded.
-        self.result_of_success(&f, answer, it, words)
+        self.result_of_success(&f, answer, call, words)
     }
 
     /// Returns the value to record for a successful call, whose response is already unwrapped.
@@ -420,39 +457,40 @@ impl AnswerStyle {
         &mut self,
         f: &str,
         answer: Option<Value>,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
-        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
+        let argument = call.argument.as_ref().unwrap_or(&Value::Null);
         // In Jepsen's style, a write's completion repeats the argument, and any other holds the
         // result.
         let is_as_in_jepsen = |answer: &Value| {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(f)
         };
+        // The first case that applies decides.
         match answer.map(|answer| self.rules.numbers.parse(f, answer)) {
             // A read returns the value that it found.
-            Some(answer) if it.is_read => Ok(answer),
+            Some(answer) if call.is_read => Ok(answer),
             // A delete returns the removed value. Go writes `""` if there was none.
-            answer if self.rules.numbers.is_removed_value(it) => Ok(answer
+            answer if self.rules.numbers.is_removed_value(call) => Ok(answer
                 .filter(|it| it.as_text() != Some(""))
                 .unwrap_or_default()),
             // A delete says whether it found anything, as Redis does with 1 or 0.
-            Some(answer) if let Some(found) = self.rules.numbers.removal_answer(it, &answer) => {
+            Some(answer) if let Some(found) = self.rules.numbers.removal_answer(call, &answer) => {
                 Ok(found)
             }
             // The completion of an addition repeats its amount, perhaps without the sign.
-            Some(answer) if f == "add" && self.rules.numbers.is_repeat(it, &answer) => {
+            Some(answer) if f == "add" && self.rules.numbers.is_repeat(call, &answer) => {
                 Ok(argument.clone())
             }
             // A completion in Jepsen's style stays as it is.
-            answer if !it.has_response_field && answer.as_ref().is_none_or(is_as_in_jepsen) => {
+            answer if !call.has_response_field && answer.as_ref().is_none_or(is_as_in_jepsen) => {
                 Ok(answer.unwrap_or_default())
             }
-            answer if is_cas(f) => match self.has_swapped(it, answer, words)? {
+            answer if is_cas(f) => match self.has_swapped(call, answer, words)? {
                 true => Ok(argument.clone()),
                 false => Ok(Value::Bool(false)),
             },
-            Some(answer) => self.result_of_update(f, answer, it, words),
+            Some(answer) => self.result_of_update(f, answer, call, words),
             // An update without a response repeats its argument. A read has its value there.
             None => Ok(argument.clone()),
         }
@@ -462,7 +500,7 @@ impl AnswerStyle {
     fn unwrap_answer(
         &mut self,
         f: &str,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         answer: &mut Value,
         words: &mut Vocabulary,
     ) -> ParseResult<Kind> {
@@ -471,11 +509,11 @@ impl AnswerStyle {
         {
             // The object's statuses come first. If they report no success, its value does not
             // matter.
-            let wrapped = WrappedAnswer::parse(fields, &it.f);
+            let wrapped = WrappedAnswer::parse(fields, &call.f);
             let statuses = wrapped.as_ref().map_or(&[][..], |it| &it.statuses);
-            match words.combine(statuses, it.place)? {
+            match words.combine(statuses, call.place)? {
                 Meaning::Outcome(Kind::Ok) | Meaning::Nothing => {}
-                Meaning::Absent if it.is_read => {
+                Meaning::Absent if call.is_read => {
                     *answer = Value::Null;
                     return Ok(Kind::Ok);
                 }
@@ -490,7 +528,7 @@ impl AnswerStyle {
             let is_read = matches!(f, "read" | "get") && self.rules.writes_others;
             if is_read && wrapped.as_ref().is_none_or(has_only_unknown_fields) {
                 let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
-                return Err(it.place.expected(format!(
+                return Err(call.place.expected(format!(
                     "the value of a {f} in a field `value`, found an object with the fields {}; \
                      rename the one that holds it",
                     names.join(", ")
@@ -520,13 +558,14 @@ impl AnswerStyle {
             // fields that have digits: they are versions or dates, which do not change what the
             // read returned.
             let may_matter = |(_, value): &(_, Value)| {
-                !it.is_read || !value.to_text().contains(char::is_numeric)
+                !call.is_read || !value.to_text().contains(char::is_numeric)
             };
             self.note_ignored_fields(wrapped.others.into_iter().filter(may_matter));
             // The value may be another object, or a status word.
-            return self.unwrap_answer(f, it, answer, words);
+            return self.unwrap_answer(f, call, answer, words);
         }
 
+        // The response is no wrapper, but it may be a status word.
         let Value::Text(text) = answer else {
             return Ok(Kind::Ok);
         };
@@ -534,7 +573,7 @@ impl AnswerStyle {
         if !may_be_status(text) || self.written_texts.contains(text) {
             return Ok(Kind::Ok);
         }
-        Ok(match (self.classify_unwritten(text, words), it.is_read) {
+        Ok(match (self.classify_unwritten(text, words), call.is_read) {
             (Meaning::Nothing | Meaning::Absent, true) => {
                 *answer = Value::Null;
                 Kind::Ok
@@ -578,6 +617,7 @@ impl AnswerStyle {
                 }
                 Some(if *is_ok { Kind::Ok } else { Kind::Fail })
             }
+            // Other reads have returned numbers as values, so this is no code either.
             (Value::Int(_), _) if self.rules.reads_answer_values => None,
             (Value::Int(number), _) if has_value && is_http(*number) && answer != beside => {
                 match words.classify_field(StatusKind::Http, answer) {
@@ -594,20 +634,21 @@ impl AnswerStyle {
         &mut self,
         f: &str,
         answer: Value,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
-        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
+        let argument = call.argument.as_ref().unwrap_or(&Value::Null);
         let word = answer.as_text().filter(|it| is_word(it));
         let meaning = word.map(|it| words.classify(it));
         let is_sum = self.rules.numbers.is_new_value(f);
         let is_offset = self.rules.has_offsets && matches!(f, "send" | "produce");
 
-        // Two kinds of response leave it unclear whether the update took effect, unless they are
+        // Two kinds of response leave it unclear whether the update took effect: a no to a write,
+        // and a word of unknown meaning. The user is asked about these, unless the response may be
         // just data. `is_known` is true for an operation that Tribunal has a specification for.
         let is_no_to_write = is_write(f) && parse_bool(&answer) == Some(false);
         let is_unknown_word =
-            meaning == Some(Meaning::Unknown) && it.has_response_field && is_known(f);
+            meaning == Some(Meaning::Unknown) && call.has_response_field && is_known(f);
         let may_be_data = match &answer {
             Value::Text(text) => self.written_texts.contains(text),
             answer => matches!(answer, Value::Int(_)),
@@ -629,8 +670,8 @@ impl AnswerStyle {
             // A lock's word must be a clear no, or a clear yes.
             (_, Value::Text(word)) if is_lock(f) && is_no(word) => Value::Bool(false),
             _ if is_lock(f) && meaning == Some(Meaning::Outcome(Kind::Ok)) => argument.clone(),
-            _ if is_lock(f) && meaning.is_some() => return it.ask_meaning(f, &answer),
-            _ if is_unclear => return it.ask_meaning(f, &answer),
+            _ if is_lock(f) && meaning.is_some() => return call.ask_meaning(f, &answer),
+            _ if is_unclear => return call.ask_meaning(f, &answer),
 
             // Leave these to the checker: any response of an unknown operation, and a boolean or a
             // list.
@@ -658,13 +699,13 @@ impl AnswerStyle {
     /// Returns true if a cas found its old value.
     fn has_swapped(
         &mut self,
-        it: &PendingAnswer,
+        call: &PendingAnswer,
         answer: Option<Value>,
         words: &mut Vocabulary,
     ) -> ParseResult<bool> {
         let (is_given, answer) = (answer.is_some(), answer.unwrap_or_default());
         self.has_silent_cas |= answer == Value::Null;
-        let pair = it.argument.as_ref().and_then(Value::as_list);
+        let pair = call.argument.as_ref().and_then(Value::as_list);
         let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
         Ok(match (&answer, parse_bool(&answer)) {
             // If the file only ever shows one of yes and no, a missing response means the other.
@@ -676,12 +717,12 @@ impl AnswerStyle {
             (Value::Int(_), Some(truth)) if !self.rules.has_cas_numbers => truth,
             // The response is the old or the new value.
             (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,
-            (Value::Null | Value::Int(_), _) => return it.ask_meaning("cas", &answer),
+            (Value::Null | Value::Int(_), _) => return call.ask_meaning("cas", &answer),
             (_, Some(truth)) => truth,
             // The response repeats the argument.
             (Value::List(_), None) => true,
             _ if words.classify(&answer.to_text()) == Meaning::Outcome(Kind::Ok) => true,
-            _ => return it.ask_meaning("cas", &answer),
+            _ => return call.ask_meaning("cas", &answer),
         })
     }
 }

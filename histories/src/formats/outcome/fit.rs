@@ -12,6 +12,9 @@
 //!
 //! Each pattern leads to a question, with answers such as `--outcome get:false=ok`. `tribunal
 //! verify` tries them, and asks the user if the verdicts differ.
+//!
+//! A *refusal* here is a call that counts as failed because of such a word. `is_no` recognises the
+//! words that are a plain no, such as `false`.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -31,8 +34,11 @@ const CALLS_COMPARED_MAX: usize = 1 << 16;
 /// violation.
 const SEEN_MIN: usize = 3;
 
+/// The statistics that show how well the assumed meanings fit the log. `observe` collects them, and
+/// `questions` looks for the patterns.
 #[derive(Default)]
 pub(in crate::formats) struct OutcomeFit {
+    /// By the name of the operation, such as `get`.
     operations: BTreeMap<String, OperationStats>,
     has_read_nil: bool,
 
@@ -74,6 +80,7 @@ pub(super) struct Ending<'a> {
 impl OutcomeFit {
     /// Adds one call to the statistics. `call` has its name and its argument.
     pub(super) fn observe(&mut self, call: &PendingAnswer, ending: Ending<'_>) {
+        // The value that the call has read, or has tried to write.
         let value = match (call.is_read, &call.argument) {
             (true, _) => Some(ending.answer),
             (false, Some(Value::List(both))) if is_cas(&call.f) => both.last(),
@@ -81,7 +88,7 @@ impl OutcomeFit {
         };
         self.calls_seen += 1;
         let value = value.filter(|it| self.calls_seen <= CALLS_COMPARED_MAX && **it != Value::Null);
-        let value = value.map(|it| FxBuildHasher.hash_one((ending.key, it)));
+        let hash = value.map(|it| FxBuildHasher.hash_one((ending.key, it)));
 
         if !self.operations.contains_key(&call.f) {
             self.operations
@@ -94,18 +101,18 @@ impl OutcomeFit {
         match (ending.outcome, ending.refusal) {
             (Kind::Ok, _) if call.is_read => {
                 self.has_read_nil |= *ending.answer == Value::Null;
-                self.read.extend(value);
+                self.read.extend(hash);
             }
             (Kind::Ok, _) => {
-                self.written.extend(value);
-                self.swapped_in.extend(value.filter(|_| is_cas(&call.f)));
+                self.written.extend(hash);
+                self.swapped_in.extend(hash.filter(|_| is_cas(&call.f)));
             }
             (Kind::Fail, Some(word)) => {
                 let refusals = operation.refusals.entry(word).or_default();
                 refusals.count += 1;
-                refusals.values.extend(value.filter(|_| !call.is_read));
+                refusals.values.extend(hash.filter(|_| !call.is_read));
             }
-            (Kind::Info, _) if !call.is_read => self.maybe_written.extend(value),
+            (Kind::Info, _) if !call.is_read => self.maybe_written.extend(hash),
             _ => {}
         }
     }
@@ -120,16 +127,16 @@ impl OutcomeFit {
                     Vec::from_iter(kinds.map(|it| Choice::Outcome(format!("{f}:{word}"), *it)))
                 };
 
-                if operation.is_read && is_no(word) && self.may_no_mean_nil() {
+                if operation.is_read && is_no(word) && self.may_false_mean_nil() {
                     let topic = format!(
                         "whether a {f} with `{word}` has failed (fail), or has found no value (ok), as no \
                          other read has"
                     );
                     let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok]));
-                    // Counting these reads as successful only checks more, so it can only change a
-                    // valid verdict.
-                    let (is_valid, is_open_ended) = (true, false);
-                    questions.push(question.limited_to(is_valid, is_open_ended));
+                    // Counting these reads as successful only checks more, which cannot cure a
+                    // violation. So ask only if the verdict is valid.
+                    let (verdict_is_valid, has_other_answers) = (true, false);
+                    questions.push(question.limited_to(verdict_is_valid, has_other_answers));
                 } else if is_no(word) && self.never_succeeds(f, operation, refusals) {
                     let topic = format!(
                         "whether `{word}` means that a {f} has failed (fail), although then none has \
@@ -144,8 +151,9 @@ impl OutcomeFit {
                     let question =
                         Question::new(topic, answers(&[Kind::Fail, Kind::Ok, Kind::Info]));
                     // The reads of these values are violations, which another meaning may excuse.
-                    let (is_valid, is_open_ended) = (false, false);
-                    questions.push(question.limited_to(is_valid, is_open_ended));
+                    // So ask only if the verdict is invalid.
+                    let (verdict_is_valid, has_other_answers) = (false, false);
+                    questions.push(question.limited_to(verdict_is_valid, has_other_answers));
                 }
             }
         }
@@ -160,7 +168,7 @@ impl OutcomeFit {
 
     /// Returns true if `false` may be how reads say that there was no value, as in Go's
     /// `value, ok := m[key]`.
-    fn may_no_mean_nil(&self) -> bool {
+    fn may_false_mean_nil(&self) -> bool {
         let is_write = |f: &str| micro_name(f) == Some("w");
         let writes = self.operations.iter().filter(|(f, _)| is_write(f));
         let mut refusals = writes.flat_map(|(_, it)| it.refusals.keys());

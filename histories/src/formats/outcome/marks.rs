@@ -6,7 +6,7 @@
 //! {"op":"put","node":"n3","status":"TIMEOUT","retry":true,…}
 //! ```
 //!
-//! All these marks match it. If the user gives several, the first row wins.
+//! All the marks below match it. If the user gives several, the one highest in this table wins.
 //!
 //! | mark | matches |
 //! |---|---|
@@ -59,7 +59,8 @@ pub(in crate::formats) struct Marked {
 pub(in crate::formats) struct MarkUsage {
     /// The fields and operations of the file.
     names: BTreeSet<String>,
-    /// The status words that are the VALUE of a mark, each with its first place and its field.
+    /// The words in statuses and responses that some mark may match. Each has the position at which
+    /// it first occurs, and its field there.
     outcomes: BTreeMap<String, (Position, String)>,
 }
 
@@ -104,9 +105,9 @@ impl Marked {
         if role == Some(Field::Op) {
             self.operation.get_or_insert_with(|| word.clone());
         }
-        // `FIELD:*` matches a word only in the fields below. A field with data, such as `amount`,
-        // may be the argument of deposits, and be ignored on reads. `amount:*` then means only the
-        // calls that ignore it, which `mark_of_ignored` finds.
+        // `FIELD:*` matches every word only in a status, and in a field that says who did what.
+        // Fields with data are left to `mark_of_ignored`. For example, deposits may use `amount`,
+        // and reads ignore it. `amount:*` then matches only the reads.
         let takes_any = has_status_role
             || matches!(
                 role,
@@ -114,7 +115,9 @@ impl Marked {
             );
         let may_match = |mark: &String| {
             let is_any = takes_any && !is_nothing(&word) && *mark == format!("{field}:{ANY}");
-            is_any || mark.strip_suffix(&word).is_some_and(|it| it.ends_with(':'))
+            // Any NAME will do here, since it may be an operation that is not known yet.
+            let has_word_as_value = mark.strip_suffix(&word).is_some_and(|it| it.ends_with(':'));
+            is_any || has_word_as_value
         };
         if meanings.marks.keys().any(may_match) {
             self.words.push(WrittenWord {
@@ -133,15 +136,15 @@ impl Meanings {
             return;
         }
         for (end, begin) in pairs.begins.iter().enumerate() {
-            // A mark may match the completion or the invocation. For a whole operation, they are
-            // one record.
-            let both = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at]);
-            let operations = operations_of(both);
-            usage.observe(both[0], &operations);
+            // The completion, and then the invocation: a mark may match either. For a whole
+            // operation, they are one record.
+            let records_of_call = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at]);
+            let operations = operations_of(records_of_call);
+            usage.observe(&pairs.records[end], &operations);
 
-            let of_word = self.mark_of_word(both, &operations);
+            let of_word = self.mark_of_word(records_of_call, &operations);
             // A mark on an ignored field wins, then one on a word, then one on the whole operation.
-            let kind = self.mark_of_ignored(both);
+            let kind = self.mark_of_ignored(records_of_call);
             let kind = kind.or(of_word.map(|(_, kind)| kind));
             let kind = kind.or_else(|| operations.iter().find_map(|it| self.mark(it, ANY)));
             let meaning = of_word.filter(|(it, _)| it.is_status_or_response);
@@ -155,13 +158,16 @@ impl Meanings {
         }
     }
 
+    /// Returns the outcome that the user has given to `name:value`, if any.
     fn mark(&self, name: &str, value: &str) -> Option<Kind> {
         let mark = format!("{name}:{value}").to_lowercase();
         self.marks.get(&mark).copied()
     }
 
-    fn mark_of_ignored(&self, both: [&OpRecord; 2]) -> Option<Kind> {
-        let fields = both.into_iter().flat_map(|it| &it.extras().ignored);
+    fn mark_of_ignored(&self, records_of_call: [&OpRecord; 2]) -> Option<Kind> {
+        let fields = records_of_call
+            .into_iter()
+            .flat_map(|it| &it.extras().ignored);
         let mut fields = fields.filter(|(_, value)| *value != Value::Null);
         fields.find_map(|(name, value)| self.mark(name, &value.to_text()).or(self.mark(name, ANY)))
     }
@@ -169,10 +175,12 @@ impl Meanings {
     /// Returns the first word that a mark matches, with the mark's outcome.
     fn mark_of_word<'a>(
         &self,
-        both: [&'a OpRecord; 2],
+        records_of_call: [&'a OpRecord; 2],
         operations: &[String],
     ) -> Option<(&'a WrittenWord, Kind)> {
-        let marked = both.into_iter().flat_map(|it| &it.extras().marked);
+        let marked = records_of_call
+            .into_iter()
+            .flat_map(|it| &it.extras().marked);
         marked.flat_map(|it| &it.words).find_map(|written| {
             let mut operations = operations.iter().filter(|_| written.is_status_or_response);
             let of_operation = operations.find_map(|it| self.mark(it, &written.word));
@@ -184,9 +192,9 @@ impl Meanings {
 }
 
 /// Returns the file's name for the operation of these records, and Tribunal's.
-fn operations_of(both: [&OpRecord; 2]) -> Vec<String> {
+fn operations_of(records_of_call: [&OpRecord; 2]) -> Vec<String> {
     let mut names = Vec::new();
-    for record in both.into_iter().filter(|it| !it.is_nemesis()) {
+    for record in records_of_call.into_iter().filter(|it| !it.is_nemesis()) {
         let marked = record.extras().marked.as_ref();
         names.extend(marked.and_then(|it| it.operation.clone()));
         names.extend((!record.f.is_empty()).then(|| record.f.to_lowercase()));

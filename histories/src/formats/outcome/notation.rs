@@ -7,7 +7,8 @@
 //! Nothing is decoded then, because that could hide a wrong value.
 //!
 //! The known notations are JSON within a string, a line break at the end, Python's `b'blue'`,
-//! base64, hexadecimal digits, lists of bytes, and objects to which the server has added fields.
+//! base64, hexadecimal digits, lists of bytes, and objects to which the server has added fields. If
+//! none fits, the log may use an unknown notation, and an invalid verdict may then become unknown.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
@@ -55,6 +56,7 @@ struct WrittenValues<'a> {
     values: HashSet<&'a Value>,
     /// The fields of the written objects.
     fields: HashSet<&'a String>,
+    /// True if all written values are integers.
     are_numbers: bool,
 }
 
@@ -73,25 +75,26 @@ impl<'a> WrittenValues<'a> {
         }
     }
 
-    /// Returns true if a notation turns a response into a value that may have been written.
+    /// Returns true if a response is evidence for a notation, because it decodes to a written
+    /// value.
     fn fits(&self, answer: &Value, (name, decoder): (&str, Decoder)) -> bool {
         match self.decode(answer, decoder) {
-            // If only numbers were written, a number within a text is enough of a sign, even if
-            // nobody wrote that number.
+            // If only numbers were written, a response such as `"7"` is enough, even if no client
+            // wrote 7.
             Value::Int(_) if name == "text" && self.are_numbers => answer.as_text().is_some(),
-            // Any number can be read as hexadecimal digits, so a match between numbers shows
-            // nothing.
             decoded => {
+                // A number can be mistaken for hexadecimal digits: 31 decodes to 1. So a number
+                // that decodes to a written number shows nothing.
                 let are_both_numbers = self.are_numbers && answer.as_u64().is_some();
                 self.contains_written(&decoded) && !are_both_numbers
             }
         }
     }
 
-    /// Takes responses of which none was written, and returns one if they suggest an unknown
-    /// notation. They do if they differ from each other, or have another type than the written
-    /// values. A single wrong value of the right type is more likely a real violation.
-    fn find_strange<'b>(&self, answers: &[&'b Value]) -> Option<&'b Value> {
+    /// Returns a sample of the responses if they suggest an unknown notation. None of them is a
+    /// written value. They suggest a notation if they differ from each other, or have another type
+    /// than the written values. A single wrong value of the right type is more likely a violation.
+    fn find_in_unknown_notation<'b>(&self, answers: &[&'b Value]) -> Option<&'b Value> {
         let mut different: BTreeSet<&Value> = answers.iter().copied().collect();
         // An empty collection is a normal response, although no client writes it.
         different.remove(&Value::List(Vec::new()));
@@ -114,6 +117,7 @@ impl<'a> WrittenValues<'a> {
         let text = decoder(answer).and_then(|bytes| String::from_utf8(bytes).ok());
         // An empty list would decode to an empty text. Keep it as a list.
         let text = text.filter(|_| answer.as_list() != Some(&[]));
+        // Keep a text that was written as it is. Any other text may hold JSON.
         let decoded = match (text, answer) {
             (Some(text), _) if self.values.contains(&Value::from(&*text)) => Value::Text(text),
             (Some(text), _) => serde_json::from_str(&text).unwrap_or(Value::Text(text)),
@@ -161,10 +165,11 @@ pub fn has_written_answer(records: &[OpRecord]) -> bool {
 pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut History) {
     let updates = || records.iter().filter(is_update);
     let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
-    let has = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
-    // The responses of transactions repeat their steps, so none is ever a written value.
+    let has_update = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
+
+    // Step 1. The responses of transactions repeat their steps, so none is ever a written value.
     let has_steps = |it: &OpRecord| it.value.as_ref().is_some_and(is_transaction);
-    if updates().next().is_none() || has(&["transfer", "txn"]) || updates().any(has_steps) {
+    if updates().next().is_none() || has_update(&["transfer", "txn"]) || updates().any(has_steps) {
         return;
     }
     // In Jepsen's format, decode only registers, whose client may record the text that its store
@@ -176,20 +181,20 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
 
     let written = WrittenValues::new(updates());
     let answers: Vec<&Value> = records.iter().filter_map(returned_value).collect();
-    // A read of `[5]` contains the written 5, and usually means a set. But if a register is
-    // written, and every read has exactly one element, the lists are more likely the rows of an SQL
-    // query.
+    // Step 2. A read of `[5]` contains the written 5, and usually is the read of a set. But if a
+    // register is written, and every read has exactly one element, the lists are more likely the
+    // rows of an SQL query. Rows do not count as written, and are not decoded. They go to step 4.
     let is_row = |it: &&Value| matches!(it.as_list(), Some([_])) && !written.values.contains(it);
     let are_rows =
-        has(&["write", "set", "update"]) && answers.len() > 1 && answers.iter().all(is_row);
+        has_update(&["write", "set", "update"]) && answers.len() > 1 && answers.iter().all(is_row);
     if !are_rows && answers.iter().any(|it| written.contains_written(it)) {
         return;
     }
 
     // Sums and concatenations need not have been written, so they suggest no unknown notation.
-    let is_derived = has(&["add", "append", "add-and-get", "get-and-add"])
+    let is_derived = has_update(&["add", "append", "add-and-get", "get-and-add"])
         || updates().any(|it| is_count(&it.f));
-    // Rows are not decoded. They lead to the question below instead.
+    // Steps 3 and 4.
     let fits = |notation: &_| !are_rows && answers.iter().any(|it| written.fits(it, *notation));
     if let Some((name, decoder)) = NOTATIONS.into_iter().find(fits) {
         let (first, decode) = (answers[0], |answer| written.decode(answer, decoder));
@@ -205,17 +210,18 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
         }
     } else if !is_derived
         && !is_jepsens
-        && let Some(strange) = written.find_strange(&answers)
+        && let Some(sample) = written.find_in_unknown_notation(&answers)
     {
         let topic = format!(
             "whether responses such as {} are in another notation, since no read returned a value that \
              was written; decode them first, or compare them as they are with --as-written",
-            abbreviate(strange)
+            abbreviate(sample)
         );
-        // No flag can be tried here, so an invalid verdict becomes unknown, with this text as the
-        // reason.
-        let is_valid = false;
-        history.ask(Question::without_answers(topic, is_valid));
+        // A `Question` is a doubt about how to read the file. This one has no flags that could be
+        // tried to settle it. So it turns an invalid verdict into an unknown one, with this text as
+        // the reason.
+        let doubts_valid_verdict = false;
+        history.ask(Question::without_answers(topic, doubts_valid_verdict));
     }
 }
 

@@ -13,6 +13,9 @@
 //! | delete | are 0 or 1, but writes return 0 too | a status, like an exit code |
 //! | delete | are anything else | acknowledgement |
 //!
+//! `NumberAnswers` collects the responses and applies this table. Its result, `NumberMeanings`,
+//! then converts each single response.
+//!
 //! A response that is not checked becomes the field `F.answer`, where F is the operation. The user
 //! can override the table with `--field F.answer=result` or `=none`. With `result`, a delete may
 //! also return the value that it removed.
@@ -104,7 +107,7 @@ pub(super) struct NumberAnswers {
     adds: Answers,
     removals: Answers,
     writes_answer_zero: bool,
-    /// The name of the operation that removes a key.
+    /// The file's name for the operation that removes a key, for the question to the user.
     delete: Option<String>,
 }
 
@@ -151,8 +154,9 @@ impl NumberAnswers {
         let are_exit_codes = *writes_answer_zero && !are_booleans;
         let seem_to_say_if_found = removals.are_yes_or_no() && !are_exit_codes;
 
-        // Declared results are the removed values if they are more than yes and no, and some update
-        // wrote one.
+        // The user has declared the responses of removals to be results. They may still be counts.
+        // Take them for the removed values only if they are not all yes or no, and one of them
+        // equals a value that some update has written.
         let may_be_removed_values = removals.are_declared_results && !removals.all(is_yes_or_no);
         let writes_removed_value = |call: &OpRecord| {
             // The argument of an update. A completion (`End`) has none.
@@ -191,7 +195,8 @@ impl NumberAnswers {
              none had one, or says nothing (none)"
         );
         let answers = ["result", "none"].map(|it| Choice::field(&format!("{delete}.answer"), it));
-        // Ignoring the responses only checks less, so it can only change an invalid verdict.
+        // Ignoring the responses only checks less, so a valid verdict stands either way. Ask only
+        // after an invalid one.
         let (is_valid, is_open_ended) = (false, false);
         Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
@@ -245,16 +250,16 @@ impl NumberMeanings {
     }
 }
 
-/// Returns the updates that may have taken effect, with their responses, unless those only repeat
-/// the argument.
+/// Returns the updates whose outcome is not `fail` or `info`, with their responses. Leaves out a
+/// response that is nil, or that only repeats the argument.
 fn real_responses(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value)> {
     let ends = pairs.records.iter().zip(&pairs.begins);
     ends.filter_map(|(end, begin)| {
         let (call, answer) = (&pairs.records[(*begin)?], end.result()?);
         let argument = call.value.as_ref().unwrap_or(&Value::Null);
         let is_repeat = end.part == End && repeats(argument, answer);
-        let has_failed = matches!(end.kind, Some(Kind::Fail | Kind::Info));
-        if is_repeat || has_failed || is_query(&call.f) || *answer == Value::Null {
+        let is_fail_or_info = matches!(end.kind, Some(Kind::Fail | Kind::Info));
+        if is_repeat || is_fail_or_info || is_query(&call.f) || *answer == Value::Null {
             return None;
         }
         Some((call, answer))

@@ -17,7 +17,12 @@
 //!   no field with an outcome, leads to a question. The user answers it with a flag such as
 //!   `--outcome without-ok=fail`.
 //!
-//! `words` interprets status fields, and holds the user's flags.
+//! The import first lets `OmittedFalse::observe` look for the sign in the records. `resolve` then
+//! changes the outcomes, and returns the question. `ask_about_cas` covers a log that lacks the
+//! sign.
+//!
+//! The `Vocabulary` interprets status fields, and holds the user's flags. In the names here, a
+//! call's `answer` is its response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +38,7 @@ use crate::{Choice, Kind, Question, Value};
 /// The name by which flags refer to the responses of cas calls.
 const CAS_ANSWER: &str = "cas.answer";
 
+/// The evidence that a log leaves out `false`. Operations are given by name, such as `put`.
 #[derive(Default)]
 pub(in crate::formats) struct OmittedFalse {
     /// For each operation, a general field that one of its calls had as `true`.
@@ -45,31 +51,34 @@ pub(in crate::formats) struct OmittedFalse {
     lack_specific_field: BTreeSet<String>,
     /// The fields that were `false` somewhere. The recorder evidently does not leave these out.
     fields_seen_false: BTreeSet<String>,
-    /// True if some cas has a response of its own. Also true if some cas was recorded as a write
-    /// with a condition, whose outcome already says whether it has swapped.
+    /// True if the log says of some cas whether it has swapped, by a specific field or by its
+    /// response. Also true if some cas was recorded as a write with a condition, whose outcome says
+    /// that.
     pub(in crate::formats) has_cas_answer: bool,
 }
 
 /// The end of a call, with the fields that give its outcome, in the record or in its response.
-struct End<'a> {
+struct CallEnd<'a> {
+    /// The name of the operation, which may come from the record of its beginning.
     f: &'a str,
     record: &'a OpRecord,
 }
 
 impl OmittedFalse {
-    pub(super) fn observe(&mut self, pairs: &PairedRecords, words: &mut Vocabulary) {
-        for end in (0..pairs.records.len()).filter_map(|at| End::at(pairs, at)) {
+    /// Notes which boolean status fields the calls in `pairs` have, and which they lack.
+    pub(super) fn observe(&mut self, pairs: &PairedRecords, vocabulary: &mut Vocabulary) {
+        for end in (0..pairs.records.len()).filter_map(|at| CallEnd::at(pairs, at)) {
             let mut has_specific_field = false;
-            for (field, truth) in end.confirmations() {
+            for (field, is_true) in end.confirmations() {
                 let is_specific = is_specific_to_operations(field);
                 has_specific_field |= is_specific;
                 let true_fields = match is_specific {
                     true => &mut self.true_specific_fields,
                     false => &mut self.true_general_fields,
                 };
-                if !truth && !self.fields_seen_false.contains(field) {
+                if !is_true && !self.fields_seen_false.contains(field) {
                     self.fields_seen_false.insert(field.to_owned());
-                } else if truth && !true_fields.contains_key(end.f) {
+                } else if is_true && !true_fields.contains_key(end.f) {
                     true_fields.insert(end.f.to_owned(), field.to_owned());
                 }
             }
@@ -79,7 +88,7 @@ impl OmittedFalse {
             if !has_specific_field && !self.lack_specific_field.contains(end.f) {
                 self.lack_specific_field.insert(end.f.to_owned());
             }
-            if !self.have_silent_call.contains(end.f) && end.is_silent(words) {
+            if !self.have_silent_call.contains(end.f) && end.is_silent(vocabulary) {
                 self.have_silent_call.insert(end.f.to_owned());
             }
         }
@@ -123,10 +132,12 @@ impl OmittedFalse {
                      value, or its response is a `false` that was left out (result)";
         let answers = ["none", "result"].map(|it| Choice::field(CAS_ANSWER, it));
         let may_be_omitted = !self.has_cas_answer && self.fields_seen_false.is_empty();
+        let is_unanswered = meanings.field(CAS_ANSWER).is_none();
         // Swaps that never happened show up as violations, so ask only if the verdict is invalid.
-        let (is_valid, is_open_ended) = (false, false);
-        (may_be_omitted && meanings.field(CAS_ANSWER).is_none())
-            .then(|| Question::new(topic, answers).limited_to(is_valid, is_open_ended))
+        // The two answers cover all cases.
+        let (verdict_is_valid, has_other_answers) = (false, false);
+        (may_be_omitted && is_unanswered)
+            .then(|| Question::new(topic, answers).limited_to(verdict_is_valid, has_other_answers))
     }
 
     /// Sets the outcomes of the calls that lack an omitted field. Returns the question about silent
@@ -134,17 +145,17 @@ impl OmittedFalse {
     pub(super) fn resolve(
         &self,
         pairs: &mut PairedRecords,
-        words: &mut Vocabulary,
+        vocabulary: &mut Vocabulary,
     ) -> Option<Question> {
-        if words.meanings.field(CAS_ANSWER) == Some("result") {
-            fill_cas_answers(pairs, words);
+        if vocabulary.meanings.field(CAS_ANSWER) == Some("result") {
+            fill_cas_answers(pairs, vocabulary);
         }
         if !self.is_suspected() {
             return None;
         }
 
         for at in 0..pairs.records.len() {
-            let outcome = End::at(pairs, at).and_then(|end| self.outcome_of(&end, words));
+            let outcome = CallEnd::at(pairs, at).and_then(|end| self.outcome_of(&end, vocabulary));
             pairs.records[at].kind = outcome.or(pairs.records[at].kind);
         }
 
@@ -155,7 +166,7 @@ impl OmittedFalse {
         );
         let answers =
             [Kind::Ok, Kind::Fail, Kind::Info].map(|it| Choice::Outcome(word.clone(), it));
-        words
+        vocabulary
             .user_outcome(&word)
             .is_none()
             .then(|| Question::new(topic, answers))
@@ -163,37 +174,42 @@ impl OmittedFalse {
 
     /// Returns the outcome of a call that lacks an omitted field; `None` if its outcome stays as it
     /// is.
-    fn outcome_of(&self, end: &End<'_>, words: &mut Vocabulary) -> Option<Kind> {
+    fn outcome_of(&self, end: &CallEnd<'_>, vocabulary: &mut Vocabulary) -> Option<Kind> {
         if let Some(specific) = self.omitted_specific_field(end.f)
             && end.statuses().all(|(_, field, _)| field != specific)
-            && end.seems_successful(words)
+            && end.seems_successful(vocabulary)
         {
             // The call lacks the field that would confirm it, such as `swapped`, so that field was
             // false.
-            return words.user_outcome(&word_for(specific)).or(Some(Kind::Fail));
+            return vocabulary
+                .user_outcome(&word_for(specific))
+                .or(Some(Kind::Fail));
         }
 
         // A silent call changes only if the user has said what became of such calls.
         let lacks_general_field =
-            self.true_general_fields.contains_key(end.f) && end.is_silent(words);
+            self.true_general_fields.contains_key(end.f) && end.is_silent(vocabulary);
         if !lacks_general_field {
             return None;
         }
         let general = self.omitted_general_field()?;
-        words.user_outcome(&word_for(general))
+        vocabulary.user_outcome(&word_for(general))
     }
 }
 
 /// Gives each cas without a response the response `false`.
-fn fill_cas_answers(pairs: &mut PairedRecords, words: &mut Vocabulary) {
+fn fill_cas_answers(pairs: &mut PairedRecords, vocabulary: &mut Vocabulary) {
     for at in 0..pairs.records.len() {
-        let lacks_answer = |end: End<'_>| {
+        let lacks_answer = |end: CallEnd<'_>| {
             let has_specific_field = end
                 .statuses()
                 .any(|(_, field, _)| is_specific_to_operations(field));
-            is_cas(end.f) && !has_specific_field && !end.has_answer() && end.seems_successful(words)
+            is_cas(end.f)
+                && !has_specific_field
+                && !end.has_answer()
+                && end.seems_successful(vocabulary)
         };
-        if End::at(pairs, at).is_some_and(lacks_answer) {
+        if CallEnd::at(pairs, at).is_some_and(lacks_answer) {
             pairs.records[at].answer = Some(Value::Bool(false));
         }
     }
@@ -204,17 +220,17 @@ fn word_for(field: &str) -> String {
     format!("without-{field}")
 }
 
-impl<'a> End<'a> {
+impl<'a> CallEnd<'a> {
     /// Returns `None` unless the record at this position ends a client's call that may have
     /// succeeded.
-    fn at(pairs: &'a PairedRecords, at: usize) -> Option<End<'a>> {
+    fn at(pairs: &'a PairedRecords, at: usize) -> Option<CallEnd<'a>> {
         let record = &pairs.records[at];
         let may_be_ok = matches!(record.kind, None | Some(Kind::Ok));
         if !may_be_ok || record.part == RecordPart::Begin || record.is_nemesis() {
             return None;
         }
         let f = &pairs.records[pairs.begins[at].unwrap_or(at)].f;
-        Some(End { f, record })
+        Some(CallEnd { f, record })
     }
 
     /// Returns the kind, the name and the value of each status field, in the record or inside its
@@ -239,7 +255,7 @@ impl<'a> End<'a> {
     /// Returns the boolean fields that say whether the call took effect.
     fn confirmations(&self) -> impl Iterator<Item = (&'a str, bool)> {
         self.statuses().filter_map(|status| match status {
-            (StatusKind::Ok, name, Value::Bool(truth)) => Some((name, *truth)),
+            (StatusKind::Ok, name, Value::Bool(is_true)) => Some((name, *is_true)),
             _ => None,
         })
     }
@@ -247,11 +263,11 @@ impl<'a> End<'a> {
     /// Returns true if no field gives the outcome. An empty field, such as `"error":null`, gives
     /// none. For a cas, nor does a status such as 200, which is the same whether it has swapped or
     /// not.
-    fn is_silent(&self, words: &mut Vocabulary) -> bool {
+    fn is_silent(&self, vocabulary: &mut Vocabulary) -> bool {
         if is_cas(self.f) {
             return !self.has_answer()
                 && self.confirmations().next().is_none()
-                && self.seems_successful(words);
+                && self.seems_successful(vocabulary);
         }
 
         let is_set =
@@ -274,13 +290,13 @@ impl<'a> End<'a> {
 
     /// Returns true if the call has ended, and no status reports a failure or a doubt. The field
     /// `found` does not count, because it is about the key, and not about the call.
-    fn seems_successful(&self, words: &mut Vocabulary) -> bool {
+    fn seems_successful(&self, vocabulary: &mut Vocabulary) -> bool {
         let statuses = self
             .statuses()
             .filter(|(kind, ..)| *kind != StatusKind::Found);
         let statuses =
             statuses.map(|(kind, name, value)| StatusField::new(kind, name, value.clone()));
-        let meaning = words.combine(&Vec::from_iter(statuses), self.record.place);
+        let meaning = vocabulary.combine(&Vec::from_iter(statuses), self.record.place);
         let has_ended = self.record.part == RecordPart::End || self.record.end.is_some();
         has_ended && matches!(meaning, Ok(Meaning::Nothing | Meaning::Outcome(Kind::Ok)))
     }

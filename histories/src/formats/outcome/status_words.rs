@@ -16,7 +16,18 @@
 //! | `outcome` | whole words, grouped by their outcome |
 //! | `part` | phrases that give an outcome within a longer message, such as `deadline` |
 //! | `absent` | whole words (`word`) and phrases (`part`) for "not found" |
-//! | `nothing`, `noerror` | words for an empty value, and for an error that is none |
+//! | `nothing` | words for an empty value, such as `null` |
+//! | `noerror` | words by which an error field says that there was no error |
+//!
+//! Each level returns a `Meaning`, and several of its variants sound alike:
+//!
+//! | status | `Meaning` | says |
+//! |---|---|---|
+//! | `timeout` | `Outcome(Info)` | the outcome, here that it is unknown |
+//! | `false` | `Wrong(Fail)` | that something went wrong; another field may know better |
+//! | `404` | `Absent` | that the key or element does not exist |
+//! | `null` | `Nothing` | nothing about the outcome |
+//! | `LIMBO` | `Unknown` | something that the import does not recognise |
 //!
 //! If the outcome depends on an unrecognised word, the import stops and asks the user.
 
@@ -110,8 +121,10 @@ pub enum Meaning {
     Unknown,
 }
 
-/// Keeps only the status fields that apply to `f`. A field such as `found` is kept for reads. For a
-/// delete or a set's `contains`, it is the response, and is returned.
+/// Keeps only the status fields that apply to the operation `f`.
+///
+/// A field such as `found` is a status only for a read, and is removed for any other operation. For
+/// a delete or a set's `contains`, it is really the response, so it is returned.
 pub fn retain_statuses(statuses: &mut Vec<StatusField>, f: &str) -> Option<StatusField> {
     statuses.retain(|status| is_about(&status.name, f));
     let is_found = |status: &StatusField| status.kind == StatusKind::Found;
@@ -145,13 +158,13 @@ fn is_about(field: &str, f: &str) -> bool {
 }
 
 /// Returns true if a message says that the requested key or element does not exist.
-fn is_absent(plain: &str) -> bool {
-    let has_part = |(group, part)| group == "part" && plain.contains(part);
+fn means_not_found(plain: &str) -> bool {
+    let has_phrase = |(group, phrase)| group == "part" && plain.contains(phrase);
     // The words in `way` name things that are looked up on the way to the object, such as a leader
     // or a host. "Leader not found" says nothing about the key.
     let is_about_way = || synonyms::words_in("way").any(|(_, part)| plain.contains(part));
     let is_whole_word = synonyms::means("absent", "word", plain);
-    is_whole_word || (synonyms::words_in("absent").any(has_part) && !is_about_way())
+    is_whole_word || (synonyms::words_in("absent").any(has_phrase) && !is_about_way())
 }
 
 /// Returns true for an empty text, or a word for an empty value, such as `null` or `N/A`.
@@ -171,8 +184,9 @@ fn outcome_word(plain: &str) -> Option<Kind> {
     synonyms::meaning("outcome", plain).map(kind_of)
 }
 
-fn kind_of(list: &str) -> Kind {
-    Kind::named(list).unwrap_or(Kind::Info)
+/// Returns the outcome that a group in `words.txt` is named after.
+fn kind_of(group: &str) -> Kind {
+    Kind::named(group).unwrap_or(Kind::Info)
 }
 
 fn http_outcome(number: i64) -> Option<Kind> {
@@ -197,9 +211,9 @@ pub(super) fn is_http(number: i64) -> bool {
 
 /// Returns the outcome of an SQLSTATE, by its class of two characters, with a few exceptions.
 fn sql_state(text: &str) -> Option<Kind> {
-    let is_part = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
+    let is_code_byte = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
     let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
-    if text.len() != 5 || !text.bytes().all(is_part) || !has_digit {
+    if text.len() != 5 || !text.bytes().all(is_code_byte) || !has_digit {
         return None;
     }
     Some(match (text, &text[..2]) {
@@ -222,37 +236,49 @@ fn sql_state(text: &str) -> Option<Kind> {
     })
 }
 
-/// Returns the outcome of a longer message, from a code or a telling phrase in it.
+/// Returns the outcome of a longer message. `plain` is the plain form of `text`. The first of these
+/// that the message has decides:
+///
+/// 1. an SQLSTATE;
+/// 2. an HTTP code;
+/// 3. a gRPC code;
+/// 4. a telling phrase, such as `deadline`;
+/// 5. the name of an error, at its beginning.
 fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     if let Some((_, state)) = text.split_once("SQLSTATE") {
         let state = state.chars().filter(char::is_ascii_alphanumeric).take(5);
         return sql_state(&state.collect::<String>());
     }
+
     // `HTTP/1.1 409 Conflict`, `409 Conflict`, `status code 409`.
-    let is_http = text.starts_with(|first: char| first.is_ascii_digit())
+    let may_be_http = text.starts_with(|first: char| first.is_ascii_digit())
         || plain.starts_with("http")
         || plain.starts_with("status");
-    let parts = |letter: char| !letter.is_ascii_alphanumeric() && letter != '.' && letter != '/';
-    let mut numbers = text.split(parts).filter(|word| word.len() == 3);
-    if is_http && let Some(kind) = numbers.find_map(|word| http_outcome(word.parse().ok()?)) {
+    let ends_word =
+        |letter: char| !letter.is_ascii_alphanumeric() && letter != '.' && letter != '/';
+    let mut numbers = text.split(ends_word).filter(|word| word.len() == 3);
+    if may_be_http && let Some(kind) = numbers.find_map(|word| http_outcome(word.parse().ok()?)) {
         return Some(kind);
     }
+
     // `rpc error: code = Aborted desc = …`
     if let Some((_, code)) = text.split_once("code = ")
         && let Some(kind) = outcome_word(&normalize(code.split(' ').next()?))
     {
         return Some(kind);
     }
-    if let Some((kind, part)) = synonyms::words_in("part").find(|(_, part)| plain.contains(part)) {
-        // A phrase for a failure does not count next to a word from the list `doubt`, as in `no
-        // conflict` or `aborted after send`.
-        let mut beside = text.split(|letter: char| !letter.is_alphanumeric());
-        let is_doubted = beside.any(|word| {
+
+    if let Some((group, phrase)) = synonyms::words_in("part").find(|(_, it)| plain.contains(it)) {
+        // `fail` must be certain. So a phrase for it does not count if the rest of the message has
+        // a word from the list `doubt`, as in `no conflict` or `aborted after send`.
+        let mut words = text.split(|letter: char| !letter.is_alphanumeric());
+        let is_doubted = words.any(|word| {
             let word = self::normalize(word);
-            synonyms::means("doubt", "word", &word) && !part.contains(&word)
+            synonyms::means("doubt", "word", &word) && !phrase.contains(&word)
         });
-        return (kind != "fail" || !is_doubted).then(|| kind_of(kind));
+        return (group != "fail" || !is_doubted).then(|| kind_of(group));
     }
+
     // A name such as `StatusCode.ABORTED` or `java.io.EOFException: …`. A sentence with spaces
     // before the colon may say anything.
     let name = text.split([':', '(']).next()?.trim();
@@ -340,7 +366,7 @@ impl Vocabulary {
         match &*plain {
             "false" | "no" | "f" | "n" | "failed" | "failure" => return Meaning::Wrong(Kind::Fail),
             "error" | "exception" => return Meaning::Wrong(Kind::Info),
-            word if is_absent(word) => return Meaning::Absent,
+            word if means_not_found(word) => return Meaning::Absent,
             _ => {}
         }
         let kind = outcome_word(&plain)
@@ -350,12 +376,13 @@ impl Vocabulary {
         self.remember(text, kind)
     }
 
-    /// Classifies a status field, by its kind and its value.
-    pub(super) fn classify_field(&mut self, source: StatusKind, value: &Value) -> Meaning {
+    /// Classifies a status field, by its kind and its value. The kind decides what a yes, a no or a
+    /// number means. Most other values are classified as texts.
+    pub(super) fn classify_field(&mut self, field_kind: StatusKind, value: &Value) -> Meaning {
         if *value == Value::Null {
             return Meaning::Nothing;
         }
-        if source == StatusKind::Status
+        if field_kind == StatusKind::Status
             && let Some(word @ ("ok" | "fail" | "info")) = value.as_text()
         {
             return self.classify(word);
@@ -369,16 +396,17 @@ impl Vocabulary {
             return Meaning::Nothing;
         }
         let number = text.trim().parse::<i64>().ok();
-        // The value as a yes or a no, if it is one.
-        let truth = match (value, number) {
-            (Value::Bool(truth), _) => Some(*truth),
+        let yes_or_no = match (value, number) {
+            (Value::Bool(yes_or_no), _) => Some(*yes_or_no),
             (_, Some(0)) => Some(false),
             (_, Some(1)) => Some(true),
             (_, Some(_)) => None,
             _ if is_no(&text) => Some(false),
             _ => matches!(&*normalize(&text), "true" | "yes" | "t" | "y").then_some(true),
         };
-        let known = match (source, truth, number) {
+
+        // `outcome` is `None` for a code that is not recognised.
+        let outcome = match (field_kind, yes_or_no, number) {
             (StatusKind::Replayed, ..) => return Meaning::Nothing,
             // `timeout: true` says that time ran out. Any number, even 1, is a time limit.
             (StatusKind::Limit, Some(true), None) => Some(Kind::Info),
@@ -386,8 +414,10 @@ impl Vocabulary {
             // A number above 1 counts the nodes that applied the operation, or names one.
             (StatusKind::Ok, None, Some(number)) if number > 1 => return Meaning::Nothing,
             (StatusKind::Error, Some(false), _) => return Meaning::Nothing,
+            // `error: true` does not say whether the operation took effect.
             (StatusKind::Error, Some(true), _) => return Meaning::Outcome(Kind::Info),
             (StatusKind::Error, ..) => return self.classify_error(value, &text),
+            // In a general status, 0 and 1 may be codes of any meaning, so they are no yes or no.
             (StatusKind::Ok, Some(true), _) | (StatusKind::Status, Some(true), None) => {
                 Some(Kind::Ok)
             }
@@ -396,7 +426,8 @@ impl Vocabulary {
             }
             (StatusKind::Fail, Some(true), _) => Some(Kind::Fail),
             (StatusKind::Info, Some(true), _) => Some(Kind::Info),
-            // A number here is something else, such as a time limit.
+            // A flag that is not set says nothing. A number other than 0 or 1 is something else,
+            // such as a time limit.
             (StatusKind::Fail | StatusKind::Info, Some(false), _)
             | (StatusKind::Fail | StatusKind::Info, _, Some(_)) => return Meaning::Nothing,
             (StatusKind::Found, Some(false), _) => return Meaning::Absent,
@@ -404,6 +435,7 @@ impl Vocabulary {
             // gRPC's code 5 is `NOT_FOUND`.
             (StatusKind::Grpc, _, Some(5)) => return Meaning::Absent,
             (StatusKind::Grpc, _, Some(number)) => {
+                // The list `grpc` has the names of the codes, in the order of their numbers.
                 let code = |number| synonyms::words_in("grpc").nth(number);
                 let word = usize::try_from(number).ok().and_then(code);
                 word.and_then(|(_, word)| outcome_word(word))
@@ -413,10 +445,11 @@ impl Vocabulary {
             (StatusKind::Zero, _, Some(number)) => http_outcome(number).or(Some(Kind::Info)),
             _ => return self.classify(&text),
         };
-        self.remember(&text, known)
+        self.remember(&text, outcome)
     }
 
-    /// Classifies an error. An empty error is no error.
+    /// Classifies the value of an error field. In a list or an object, the first element with a
+    /// definite outcome decides, or else the last one that says anything.
     fn classify_error(&mut self, value: &Value, text: &str) -> Meaning {
         let inner: Vec<&Value> = match value {
             Value::List(all) => all.iter().collect(),
@@ -487,6 +520,7 @@ impl Vocabulary {
         }
 
         Ok(match (definite, error) {
+            // Rules 1 to 3.
             (Some(kind @ (Kind::Fail | Kind::Info)), _) => Meaning::Outcome(kind),
             _ if says_not_found => Meaning::Absent,
             (_, Meaning::Outcome(kind @ (Kind::Fail | Kind::Info))) => Meaning::Outcome(kind),
@@ -495,6 +529,7 @@ impl Vocabulary {
             (Some(_), Meaning::Unknown) if vague.is_some() => Meaning::Outcome(Kind::Info),
             // Rule 5 ranks below rule 2, because a call that went wrong has `"found":false` too.
             _ if is_found_flag_false && vague.is_none() => Meaning::Absent,
+            // Rules 6 to 8. `definite` can only be a success here.
             _ => match (vague.or(definite), unrecognised) {
                 (Some(kind), _) => Meaning::Outcome(kind),
                 (None, None) => Meaning::Nothing,
@@ -534,7 +569,7 @@ impl Vocabulary {
         statuses.any(|it| self.classify_field(it.kind, &it.value) == Meaning::Absent)
     }
 
-    /// Remembers what a word was taken for, if it is known.
+    /// Returns the meaning of a word with this outcome, or with none. Keeps the word for `summary`.
     fn remember(&mut self, word: &str, kind: Option<Kind>) -> Meaning {
         let Some(kind) = kind else {
             return Meaning::Unknown;
@@ -547,8 +582,8 @@ impl Vocabulary {
 
     /// Returns a note that says which words were taken for which outcome.
     pub fn summary(&self) -> Option<String> {
-        let of = |(kind, what): (Kind, &str)| {
-            let words = self.classified_words.iter().filter(|(of, _)| *of == kind);
+        let clause = |(kind, what): (Kind, &str)| {
+            let words = self.classified_words.iter().filter(|(it, _)| *it == kind);
             let words: Vec<String> = words.map(|(_, word)| format!("`{word}`")).collect();
             (!words.is_empty()).then(|| format!("{} treated as {what}", words.join(", ")))
         };
@@ -556,7 +591,7 @@ impl Vocabulary {
             (Kind::Fail, "fail (it never took effect)"),
             (Kind::Info, "info (its outcome is unknown)"),
         ];
-        let all: Vec<String> = kinds.into_iter().filter_map(of).collect();
+        let all: Vec<String> = kinds.into_iter().filter_map(clause).collect();
         (!all.is_empty()).then(|| format!("{} (to change this, use --outcome)", all.join(", ")))
     }
 }

@@ -24,20 +24,25 @@ use crate::formats::source::ParseResult;
 /// The duration of a call, as the file gives it.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct RawDuration {
+    /// The duration: in seconds if `is_in_seconds`, and otherwise as it is written.
     pub(in crate::formats) number: f64,
-    /// The value of the last written digit.
-    tick: f64,
-    /// The unit that is written after the number, in nanoseconds; 0 if there is none.
+    /// The value of the last written digit, in the unit of `number`: 0.0001 for `1.5ms`.
+    last_digit: f64,
+    /// The unit that is written after the number, in nanoseconds; 0 if there is none. Durations
+    /// with different units may be rounded differently.
     own_unit: u32,
     /// True if the value has a unit, so that `number` is in seconds.
     is_in_seconds: bool,
+    /// The fields of the file that hold the times and the durations. Their names may tell a unit.
     pub(in crate::formats) fields: Arc<TimeFields>,
 }
 
 impl RawDuration {
+    /// Parses a duration in one of three forms: a text with a unit, such as `1.5ms`; a plain
+    /// number, such as `15` or `1,5`; or an object with seconds and nanoseconds.
     pub(in crate::formats) fn new(value: &Value, fields: Arc<TimeFields>) -> Option<Self> {
         let with_unit = value.as_text().and_then(parse_seconds);
-        let tick = match value {
+        let last_digit = match value {
             // An object with seconds and nanoseconds, as Rust writes a duration.
             Value::Map(_) => 1e-9,
             _ => with_unit.map_or(1.0, |(_, unit)| unit) / 10_f64.powi(decimals(value).into()),
@@ -57,7 +62,7 @@ impl RawDuration {
             })?;
         Some(RawDuration {
             number,
-            tick,
+            last_digit,
             own_unit: with_unit.map_or(0, |(_, unit)| (unit * 1e9).round() as u32),
             is_in_seconds: with_unit.is_some() || matches!(value, Value::Map(_)),
             fields,
@@ -65,7 +70,7 @@ impl RawDuration {
     }
 
     pub(in crate::formats) fn is_whole_number(&self) -> bool {
-        !self.is_in_seconds && self.tick == 1.0
+        !self.is_in_seconds && self.last_digit == 1.0
     }
 
     pub(super) fn unit(&self) -> Option<Unit> {
@@ -77,14 +82,16 @@ impl RawDuration {
 fn parse_seconds(text: &str) -> Option<(f64, f64)> {
     let text = text.trim();
     // Java's `PT0.005S`, and .NET's `00:00:00.005`.
-    let clock = text.strip_prefix("PT").and_then(|it| it.strip_suffix('S'));
-    if let Some(seconds) = clock.or(text.contains(':').then_some(text)) {
-        let parts = seconds.split([':', 'H', 'M']).map(str::parse::<f64>);
+    let java_form = text.strip_prefix("PT").and_then(|it| it.strip_suffix('S'));
+    if let Some(sexagesimal) = java_form.or(text.contains(':').then_some(text)) {
+        // Hours, minutes and seconds: each part counts 60 times as much as the next.
+        let parts = sexagesimal.split([':', 'H', 'M']).map(str::parse::<f64>);
         let sum = |sum: Option<f64>, part: Result<f64, _>| Some(sum? * 60.0 + part.ok()?);
         return parts.fold(Some(0.0), sum).zip(Some(1.0));
     }
-    let unit = text.find(|letter: char| letter.is_alphabetic())?;
-    let (number, unit) = text.split_at(unit);
+
+    let unit_start = text.find(|letter: char| letter.is_alphabetic())?;
+    let (number, unit) = text.split_at(unit_start);
     let scale = match unit {
         "ns" => 1e-9,
         "us" | "µs" | "μs" => 1e-6,
@@ -99,7 +106,9 @@ fn parse_seconds(text: &str) -> Option<(f64, f64)> {
 /// The decisions that were made about the durations of a file.
 #[derive(Default)]
 pub(super) struct Durations {
+    /// The conversion of durations to the unit of the times; `None` if the file has no durations.
     pub(super) scale: Option<DurationScale>,
+    /// A note for the user about the choice of units.
     pub(super) note: Option<String>,
     /// The most by which a computed time may differ from the one that the clock showed.
     pub(super) slack: RawTime,
@@ -110,16 +119,17 @@ pub(super) struct Durations {
     pub(super) are_from_ends: bool,
 }
 
-/// Gives each call with a duration its other end.
+/// Gives each call with a duration its other end. That takes three steps: decide the units, infer
+/// the ticks, and add the longest possible span to each call's start, or subtract it from its end.
 pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult<Durations> {
     let Some((_, first)) = with_durations(records).next() else {
         return Ok(Durations::default());
     };
 
-    // Some units are ruled out because a client's calls would overlap. That is firm evidence only
-    // if a client is known to be a *session*, which makes one call at a time. A field such as
-    // `thread` says so, and so does a flag. `undeclared_client_field` returns any other client
-    // field.
+    // A unit is unlikely if it makes a client's calls overlap. That is firm evidence only if each
+    // client is known to be a *session*, which makes one call at a time. A field name such as
+    // `thread` says so, and so does a flag. With any other field, which `undeclared_client_field`
+    // returns, several threads may share a client's name.
     let are_sessions = parsed.undeclared_client_field().is_none();
     // A long file comes in batches of records. Only the first batch decides the units.
     let (scale, note) = match parsed.decisions.duration_scale {
@@ -134,7 +144,8 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
     // So durations count as being as precise as the times, if both have the same unit. The
     // exception is a unit below the second: programs often log whole milliseconds, even next to
     // times with fractions.
-    let have_same_unit = scale.ratio_for(first.unit()) == Some(0);
+    let power_of_thousand = scale.ratio_for(first.unit());
+    let have_same_unit = power_of_thousand == Some(0);
     let is_below_second = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
     let have_same_digits = have_same_unit && !is_below_second;
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
@@ -172,7 +183,7 @@ fn timed_call(record: &OpRecord, scale: DurationScale) -> Option<TimedCall> {
         client: record.client,
         time: record.begin.or(record.end)?,
         duration: to_time(duration.number),
-        last_digit: to_time(duration.tick),
+        last_digit: to_time(duration.last_digit),
         own_unit: duration.own_unit,
     })
 }

@@ -1,6 +1,7 @@
 //! Tests guesses at the units of a log such as `{"start":5000,"took":2}`, which does not say
-//! whether this call ended at 5,002 or at 7,000. A guess is a `Ratio`: a duration is multiplied by
-//! 1000 to that power. The two ends above belong to the ratios 0 and 1.
+//! whether this call ended at 5,002 or at 7,000. A guess is a `Ratio`, which is an exponent: the
+//! duration times 1000 to that power is in the unit of the times. The two ends above belong to the
+//! ratios 0 and 1. So a larger ratio makes the calls longer.
 //!
 //! Two things hold in every recording:
 //!
@@ -14,8 +15,9 @@
 //! 1. `is_too_long` rules out ratios that are too large.
 //! 2. `is_confirmed` singles out a ratio that predicts the gaps beyond doubt.
 //! 3. `reads_the_future` rules out ratios that are too small.
-//! 4. If several ratios remain, the other tests are weaker evidence. They decide if the expected
-//!    ratio can be trusted, or the user has to be asked.
+//! 4. If several ratios remain, weaker tests decide whether the one that a person would expect can
+//!    be trusted, or the user has to be asked. These are `has_overlaps`, `fills_gaps`,
+//!    `may_be_idle` and `is_favoured`.
 
 use std::collections::HashMap;
 
@@ -36,25 +38,25 @@ const THREADS_MAX: f64 = 30.0;
 /// The maximum number of clients assumed for a log that names none, unless its reads show more.
 const CLIENTS_MAX: f64 = 200.0;
 
-/// The minimum share of the time that calls take. Shorter calls are implausible in a test of
-/// concurrency.
+/// The smallest plausible share. The clients in a test of concurrency are busier than that.
 const SHARE_MIN: f64 = 0.001;
 
-/// The longest gap, in units, of a busy client whose calls all last less than a unit.
+/// The longest gap of a busy client whose durations are cut to 0, in the unit of the durations.
 const BUSY_GAP_MAX: f64 = 4.0;
 
 /// The minimum number of gaps that can show a pattern.
 const GAPS_MIN: usize = 8;
 
-/// Each change between two neighbouring gaps is a *vote* for the ratio that predicts it better.
-/// This is the lead among the votes, in standard deviations, that rules out chance.
+/// The margin of `Votes`, in standard deviations of a fair coin, that rules out chance.
 const DEVIATIONS: f64 = 3.5;
 
 /// An *early* read ends before the write of its value begins. This many of them count as evidence.
 /// A single one may return the key's initial value.
 const EARLY_READS_MIN: usize = 2;
 
-/// Statistics on the calls of a log, in the unit of its times and in that of its first duration.
+/// Statistics on the calls of a log. Times and gaps are in the unit of the log's times. Durations
+/// are in the unit of its first duration, so `factor_of(ratio)` must convert them before any
+/// comparison.
 pub(super) struct Fit {
     /// For each client, the gaps between its calls in their order.
     gaps: Vec<Vec<Gap>>,
@@ -62,7 +64,7 @@ pub(super) struct Fit {
     /// True if the durations are known to be milliseconds or finer. Programs often log those as
     /// whole numbers, so a 0 means anything below 1. For seconds they write decimals, so a 0 is
     /// really tiny.
-    are_whole_by_habit: bool,
+    is_zero_truncated: bool,
     /// The number of calls.
     count: usize,
     /// The time from the first call to the last.
@@ -82,7 +84,7 @@ pub(super) struct Fit {
 struct Gap {
     /// The difference between their recorded times.
     length: f64,
-    /// The duration of the one call that extends into the gap, as it is written.
+    /// The duration of the one call that extends into the gap.
     duration: f64,
 }
 
@@ -121,7 +123,8 @@ impl Fit {
         clock: &Clock,
         are_sessions: bool,
     ) -> Fit {
-        // Count from the first time, because a float cannot hold today's time in nanoseconds.
+        // Count from the first time, because a float cannot hold today's time in nanoseconds. Times
+        // are fixed-point numbers, in which `UNIT` stands for 1.
         let time_of = |record: &OpRecord| record.begin.or(record.end).unwrap_or(0);
         let zero = records.first().map_or(0, time_of);
         let mut calls = Vec::from_iter(with_durations(records).map(|(record, it)| {
@@ -139,7 +142,7 @@ impl Fit {
         Fit {
             gaps: gaps_of_clients(&calls),
             median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
-            are_whole_by_habit: unit.is_some_and(|it| it != SECONDS),
+            is_zero_truncated: unit.is_some_and(|it| it != SECONDS),
             count: calls.len(),
             span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
             tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
@@ -166,7 +169,7 @@ impl Fit {
         // Nobody would choose such a unit without writing decimals, unless it is as common as whole
         // milliseconds.
         let is_unit_longer_than_log = duration == 0.0 && factor_of(ratio) > span;
-        if is_unit_longer_than_log && !self.are_whole_by_habit {
+        if is_unit_longer_than_log && !self.is_zero_truncated {
             return true;
         }
 
@@ -196,7 +199,7 @@ impl Fit {
     /// Returns true if the calls would take a noticeable part of their clients' time.
     pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
         // If most durations were cut to 0, assume that they lasted half a unit.
-        let duration = if self.median_duration == 0.0 && self.are_whole_by_habit {
+        let duration = if self.median_duration == 0.0 && self.is_zero_truncated {
             0.5
         } else {
             self.median_duration
@@ -237,8 +240,8 @@ impl Fit {
     pub(super) fn is_confirmed(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
         let is_unanimous = worse == 0 && better >= GAPS_MIN;
-        let lead = better as f64 - worse as f64;
-        let is_clear = is_unanimous || lead > DEVIATIONS * ((better + worse) as f64).sqrt();
+        let margin = better as f64 - worse as f64;
+        let is_clear = is_unanimous || margin > DEVIATIONS * ((better + worse) as f64).sqrt();
 
         // A ratio that is too small also beats the one below it, because it gets the direction of
         // the changes right. So the next larger ratio must clearly fail.
@@ -320,6 +323,7 @@ fn gaps_of_clients(calls: &[Call<'_>]) -> Vec<Vec<Gap>> {
     clients.into_values().map(|(_, gaps)| gaps).collect()
 }
 
+/// Returns the gaps for `Fit::until_writes`.
 fn gaps_until_writes(calls: &[Call<'_>]) -> Vec<Gap> {
     let is_read = |call: &&Call<'_>| micro_name(&call.record.f) == Some("r");
     let (reads, updates): (Vec<&Call<'_>>, Vec<_>) = calls.iter().partition(is_read);

@@ -15,6 +15,10 @@
 //! becomes the tick only if the log proves that it is the clock's. Otherwise it is at most
 //! *suspected*, and the user gets a question if the verdict depends on it.
 //!
+//! `Resolution` first notes the decimals of every time. For a log with durations, `infer_ticks`
+//! then looks for the step, with the help of `odd_step`. For any log, `coarse_clients` finds the
+//! clients whose times are coarser than the rest.
+//!
 //! A `RawTime` is a written number multiplied by `UNIT`, which keeps `DECIMALS` digits after the
 //! point.
 
@@ -157,10 +161,13 @@ impl Resolution {
         // common_step`.
         let chance = (digit as f64 / common_step as f64).powi(gaps.len() as i32 - 1);
         let is_no_chance = has_enough_times || chance <= CHANCE_MAX;
-        let (shared_step, suspected_step) = match has_evidence {
-            true if is_no_chance => (common_step, 0),
-            true if common_step > digit => (0, common_step),
-            _ => (0, 0),
+        // Each of the two is 0 if there is no such step.
+        let (shared_step, suspected_step) = if has_evidence && is_no_chance {
+            (common_step, 0)
+        } else if has_evidence && common_step > digit {
+            (0, common_step)
+        } else {
+            (0, 0)
         };
         let mut ticks = Ticks {
             clock: digit.max(shared_step),
@@ -207,11 +214,12 @@ impl Resolution {
         // 4. The finest duration of a client shows how all its durations are rounded.
         for call in calls {
             // A parsed zero has lost its decimals, so use the clock's tick instead.
-            let last_digit =
-                match have_same_digits && !clients_with_durations.contains(&call.client) {
-                    true => ticks.clock,
-                    false => call.last_digit,
-                };
+            let client_has_only_zeros = !clients_with_durations.contains(&call.client);
+            let last_digit = if have_same_digits && client_has_only_zeros {
+                ticks.clock
+            } else {
+                call.last_digit
+            };
             let finest = ticks.roundings.entry((call.client, call.own_unit));
             let finest = finest.or_insert(RawTime::MAX);
             *finest = last_digit.max(shared_step).max(1).min(*finest);
@@ -234,9 +242,10 @@ impl Resolution {
         };
 
         let mut ticks = BTreeMap::new();
-        for (client, both) in &self.clients {
-            let fewest = both.iter().filter(is_coarse).map(|it| it.most).min();
-            let tick = fewest.map_or(0, tick_of).max(suspected_step);
+        for (client, starts_and_ends) in &self.clients {
+            let coarse = starts_and_ends.iter().filter(is_coarse);
+            let fewest_decimals = coarse.map(|it| it.most).min();
+            let tick = fewest_decimals.map_or(0, tick_of).max(suspected_step);
             if tick > 0 {
                 ticks.insert(*client, (tick / divisor).max(1) as u64);
             }
@@ -245,6 +254,7 @@ impl Resolution {
     }
 }
 
+/// Returns the value of the last digit of a time with this many decimals.
 fn tick_of(decimals: u8) -> RawTime {
     RawTime::pow(10, (DECIMALS - decimals).into())
 }
@@ -293,8 +303,8 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
     // The probability that random gaps would have fitted so far.
     let mut chance = 1.0;
     for &gap in gaps {
-        // A long pause fits several numbers of steps. It shows nothing, so start counting again
-        // after it.
+        // Find the least and the greatest number of steps that the gap may span. A long pause fits
+        // several numbers. It shows nothing, so start counting again after it.
         let count_min = (gap - digit) / step_max + 1;
         let count_max = (gap + digit - 1) / step_min;
         let is_ambiguous = count_min < count_max;
@@ -320,10 +330,10 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
 
     // The shortest gap has proposed the step, so its own fit is no evidence, and is divided out.
     // Its window is three digits wide: two for the first range of steps, and one for rounding.
-    let of_shortest = (3 * digit) as f64 / (shortest + digit) as f64;
+    let chance_of_shortest = (3 * digit) as f64 / (shortest + digit) as f64;
     // With drift, the caller already knows that the clock is coarse, so chance need not be ruled
     // out.
-    (drift == Drift::Allowed || chance <= CHANCE_MAX * of_shortest).then_some(step_max)
+    (drift == Drift::Allowed || chance <= CHANCE_MAX * chance_of_shortest).then_some(step_max)
 }
 
 fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {

@@ -48,9 +48,9 @@ struct Client {
     has_advanced: bool,
     /// The number of the line with the first step.
     first_step: Option<usize>,
-    /// For the key and for the operation, the number of lines that speak against a file that is
-    /// sorted by this field: lines where it changes without a step, and steps where it does not
-    /// change.
+    /// The evidence against a file that is sorted by key, and against one sorted by operation. In
+    /// such a file, the time steps back exactly where that field changes. This counts the lines
+    /// that have only one of the two: the step or the change.
     mismatches: [usize; 2],
 }
 
@@ -93,20 +93,20 @@ impl ClockSteps {
     /// If the clock seems to have been set back, adds a warning. Also adds a question for the user,
     /// which makes an invalid verdict unknown until they confirm the times with `--order time`.
     pub(in crate::formats) fn ask(&self, history: &mut History) {
-        let clients = || self.clients.values().filter(|it| it.steps > 0);
-        let is_sorted_by = |field: usize| clients().all(|it| it.mismatches[field] == 0);
-        if clients().any(|it| it.steps > STEPS_MAX) || is_sorted_by(KEY) || is_sorted_by(OPERATION)
-        {
+        let with_steps = || self.clients.values().filter(|it| it.steps > 0);
+        let are_lines_mixed = with_steps().any(|it| it.steps > STEPS_MAX);
+        let is_sorted_by = |field: usize| with_steps().all(|it| it.mismatches[field] == 0);
+        if are_lines_mixed || is_sorted_by(KEY) || is_sorted_by(OPERATION) {
             return;
         }
 
-        // A log with its newest line first only goes back.
-        let steps: usize = clients().map(|it| it.steps).sum();
-        if steps > STEPS_MAX && !self.clients.values().any(|it| it.has_advanced) {
+        let steps: usize = with_steps().map(|it| it.steps).sum();
+        let is_newest_first = steps > STEPS_MAX && !self.clients.values().any(|it| it.has_advanced);
+        if is_newest_first {
             return;
         }
 
-        let Some(line) = clients().filter_map(|it| it.first_step).min() else {
+        let Some(line) = with_steps().filter_map(|it| it.first_step).min() else {
             return;
         };
 
@@ -119,8 +119,8 @@ impl ClockSteps {
         let question = Question::new(topic, [Choice::Order(RealOrder::Times)]);
         // The question is open-ended: if the clock was set back, no flag can restore the real
         // times.
-        let (is_valid, is_open_ended) = (false, true);
-        history.ask(question.limited_to(is_valid, is_open_ended));
+        let (if_valid, is_open_ended) = (false, true);
+        history.ask(question.limited_to(if_valid, is_open_ended));
         history
             .warnings
             .push(format!("{step}; the verdict trusts the times"));
@@ -128,10 +128,10 @@ impl ClockSteps {
 }
 
 impl Client {
-    fn add(&mut self, line: Line, number: usize) {
+    fn add(&mut self, line: Line, line_number: usize) {
         let before = std::mem::replace(&mut self.latest, line);
-        // Threads start at about the same time, but not exactly. So accept a start that is at most
-        // half as far from the client's first time as the previous line was.
+        // Threads start at about the same time, but not exactly. If the client began at 0 and its
+        // previous line at 100, any start up to 50 away from 0 counts as near.
         let is_near_first_time =
             2 * (line.begin - self.first_time).abs() <= before.begin - self.first_time;
         // The log of another thread with the same name seems to begin here. That is no step of the
@@ -143,7 +143,7 @@ impl Client {
         let is_step = line.begin < before.begin && line.end < before.end && !begins_other_thread;
         if is_step {
             self.steps += 1;
-            self.first_step.get_or_insert(number);
+            self.first_step.get_or_insert(line_number);
         }
         for field in [KEY, OPERATION] {
             let has_changed = line.hashes[field] != before.hashes[field];
