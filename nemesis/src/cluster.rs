@@ -1,6 +1,16 @@
 //! The interface between a nemesis and a cluster. The harness implements `Cluster` for the system
 //! under test. The nemesis uses that trait to find targets, to inject faults and to verify their
 //! heals.
+//!
+//! A cluster must list its nodes, say which of them lead and are ready, and give access to their
+//! `Processes` and their `Network`. Most other methods serve one kind of fault, and have a default
+//! for a cluster that lacks the ability. Three larger abilities have traits of their own:
+//!
+//! | trait | ability |
+//! |---|---|
+//! | `Administration` | requests to change the members or the leader, and to compact a log |
+//! | `MemberChanges` | changes of the members, by the commands in a manifest |
+//! | `VersionChanges` | a restart of a node with another version of its program |
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -108,8 +118,9 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
-    /// Records that a node has survived until the heal of a fault that could have ended it. The
-    /// harness may then attribute an exit soon afterwards to that fault.
+    /// Records that a node is still running at the heal of a fault that may make it exit, such as a
+    /// disk error. The node may already be on its way out. If it exits soon afterwards, the harness
+    /// can then blame the fault, and need not report a crash.
     fn note_survivor(&self, node: Node) {
         let _ = node;
     }
@@ -118,7 +129,8 @@ pub trait Cluster: Send + Sync {
     /// a crash, such as half a line in a log.
     fn note_crash(&self) {}
 
-    /// Lets clients work as fast as they can until the result is dropped, if the run allows that.
+    /// Lets clients work as fast as they can until the result is dropped, if the run allows that. A
+    /// fault uses this while it waits for an event that needs many writes, such as a snapshot.
     fn hurry_clients(&self) -> Option<Box<dyn Any + Send>> {
         None
     }
@@ -150,8 +162,8 @@ pub trait Cluster: Send + Sync {
         false
     }
 
-    /// Returns the open transactions of each node that reports them, with the same rules as
-    /// [`Cluster::leader`].
+    /// Returns the open transactions of each node that reports them. The caller sets a time limit,
+    /// and a node that does not respond must not delay the result.
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async { BTreeMap::new() })
     }
@@ -159,8 +171,9 @@ pub trait Cluster: Send + Sync {
     /// Checks whether the node is ready, or returns why not. Called repeatedly after a restart.
     fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Checks whether the node answers clients in any way, or returns why not. The default is
-    /// [`Cluster::ready`].
+    /// Checks whether the node answers clients in any way, or returns why not. This shows that a
+    /// node is responsive again after a heal, or that a fault has made it unresponsive. The default
+    /// is [`Cluster::ready`].
     fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         self.ready(node)
     }
@@ -196,8 +209,8 @@ pub trait Cluster: Send + Sync {
         None
     }
 
-    /// Installs or heals a fault from the system's description on these nodes, and returns the
-    /// results of the commands. `edge` says which of the two to do.
+    /// Runs the commands of a fault that the user has defined in the manifest, on these nodes, and
+    /// returns their results. `Edge::Begin` installs the fault, and `Edge::End` heals it.
     fn own_fault<'a>(
         &'a self,
         fault: &'a str,
@@ -239,9 +252,9 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { None })
     }
 
-    /// May begin maintenance on nodes that are about to crash, as the seed decides, so that the
-    /// crash interrupts it. Maintenance is a command from the manifest, such as a compaction.
-    /// Returns the name of the maintenance when the crash is due.
+    /// Lets a crash interrupt *maintenance*: a command from the manifest, such as a compaction.
+    /// `seed` decides whether one begins on these nodes. The future completes when the nodes should
+    /// be crashed, with the name of the command, if one has begun.
     fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
         let _ = (nodes, seed);
         Box::pin(async { None })

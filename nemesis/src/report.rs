@@ -245,6 +245,7 @@ impl FaultReport {
             }
             Edge::End => "end",
         };
+        // The event has the id and the kind in fields of its own.
         map.retain(|name, value| !["id", "fault"].contains(&&**name) && *value != Value::Null);
         map.insert("edge".to_owned(), edge.into());
         Value::Map(map)

@@ -117,6 +117,7 @@ fn run_container(
         let end = container.wait();
         let _ = output.join();
 
+        // `was_asked` is true if the harness has asked the container to shut down.
         let has_failed = !end.is_success() && !end.was_asked;
         let needs_retry = retries_failure && has_failed;
         if is_endless_job(&container, end) {

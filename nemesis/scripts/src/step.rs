@@ -1,5 +1,15 @@
 //! A step of a script: it names some nodes, starts a fault, heals one, waits, runs a command,
-//! starts a node, or switches the load. A *script* is the list of steps of a scenario.
+//! starts a node, or switches the load. A *script* is the list of steps of a scenario:
+//!
+//! ```text
+//! old = leader         Name
+//! partition old        Fault
+//! await 25 writes      Await
+//! heal                 Heal
+//! ```
+//!
+//! This file parses a step from its line, and writes it back. Except in `NAME = …`, the first word
+//! decides its kind: it is one of the `VERBS`, or else the name of a fault.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,8 +27,8 @@ use crate::names::{Naming, placeholders_of};
 use crate::start_step::StartStep;
 use crate::wait::Wait;
 
-/// The first words of the steps that start no fault. A system's own fault may have one of these names,
-/// and is then written with `fault` before it.
+/// The first words of the steps that start no fault. A manifest may give a fault of its own one of
+/// these names. Such a step is written with `fault` before it, which always means a fault.
 const VERBS: [&str; 10] = [
     "heal",
     "await",
@@ -34,6 +44,7 @@ const VERBS: [&str; 10] = [
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
+    /// Chooses nodes, and gives them a name for later steps.
     Name(Naming),
     Fault(Box<FaultStep>),
     /// Begins to heal faults. It does not wait for their nodes, which may need a later step to get ready.
@@ -42,7 +53,9 @@ pub enum Step {
     Command(CommandStep),
     Start(StartStep),
     Sleep(Duration),
-    /// Sleeps for this percentage of the age of a fault, so that the time fits any system.
+    /// Sleeps for this percentage of the time since the latest matching fault began. After `kill
+    /// old` and a failover that took 10 s, `sleep 20% of old` takes 2 s. So the time fits any
+    /// system.
     SleepShare(u8, FaultFilter),
     /// Sleeps until the latest fault has this age, so that the fault stays in place for at least
     /// that long.
@@ -50,8 +63,8 @@ pub enum Step {
     /// Holds the clients back until [`Step::LoadOn`], or the end of the round.
     LoadOff,
     LoadOn,
-    /// For the rest of the steps, more clients change new keys through every node, about this far
-    /// apart.
+    /// For the rest of the steps, further clients change new keys through every node, at about this
+    /// interval.
     Contention(Duration),
 }
 
@@ -70,6 +83,7 @@ impl Step {
         }
     }
 
+    /// Returns whether the step is a fault with `--at`, which starts at a fixed time of the round.
     pub fn is_timed(&self) -> bool {
         self.fault().is_some_and(|fault| fault.at.is_some())
     }
@@ -147,7 +161,8 @@ impl FromStr for Step {
     fn from_str(text: &str) -> Result<Step, String> {
         let words = shlex::split(text).ok_or("a quote is not closed")?;
         let words = Vec::from_iter(words.iter().map(String::as_str));
-        // The `parse_kind` guards let a system's own fault keep a name such as `load` or `start`.
+        // `parse_kind` also accepts the faults that the manifest defines. If one of those is called
+        // `load` or `start`, for example, the guards skip that verb's arm, so the line is a fault.
         match &words[..] {
             [] => Err("expected a step, such as `kill leader`".to_owned()),
             [name, "=", choice @ ..] => Naming::parse(name, choice).map(Step::Name),
@@ -267,6 +282,7 @@ pub(crate) fn write_option(
     };
     let separator = match word {
         "" => "",
+        // After a space, such a value would be taken for a flag.
         _ if value.starts_with('-') => "=",
         _ => " ",
     };

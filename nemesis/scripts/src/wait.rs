@@ -1,4 +1,11 @@
-//! The step that waits for a condition.
+//! The step `await` of a script, which waits for a condition. This file parses and prints the step:
+//!
+//! ```text
+//! await 25 writes at n1 --within 1s --optional
+//! await effect --escalate 100%
+//! ```
+//!
+//! If the condition is not met in time, the round does not count, unless the step is `--optional`.
 
 use std::fmt;
 use std::num::NonZero;
@@ -29,8 +36,8 @@ pub struct Wait {
     pub escalate: Option<Strength>,
 }
 
-/// The condition of an `await` step. The first five are a [`Goal`](crate::observations::Goal) of
-/// the clients.
+/// The condition of an `await` step. The first five are about the clients' operations, and each is
+/// waited for as a [`Goal`](crate::observations::Goal).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// This number of writes have been acknowledged.
@@ -61,6 +68,7 @@ pub enum Condition {
     CatchUp,
     /// The latest fault has taken effect.
     Effect,
+    /// A node reports that it leads.
     Leader,
     /// A node has logged a matching line since the latest action of the script began.
     Log(LogPattern),
@@ -118,10 +126,12 @@ impl Wait {
 }
 
 impl Condition {
+    /// Returns whether the condition waits for the remaining nodes to take over after a fault.
     pub fn is_takeover(self) -> bool {
         matches!(self, Condition::Service | Condition::Failover)
     }
 
+    /// Returns whether the condition can only be met while the clients run.
     pub(crate) fn needs_load(self) -> bool {
         !matches!(
             self,
@@ -133,6 +143,8 @@ impl Condition {
         )
     }
 
+    /// Parses the words before `at NODES`. `has_nodes` says whether that part follows. Some
+    /// conditions require it, some refuse it, and the others allow both.
     fn parse(words: &[&str], has_nodes: bool) -> Option<Condition> {
         let count = |word: &str| word.parse().ok().map(NonZero::get);
         Some(match (words, has_nodes) {

@@ -16,9 +16,17 @@
 //! enum `FaultKind` without the options, the enum `Fault` with them, and the matches that connect
 //! the two.
 //!
-//! A new variant of the public `FaultKind` would break users' exhaustive matches. A fault under
-//! `later` therefore becomes a constant, with the value `Own(OwnFault(name, Some(LaterFault::…)))`.
-//! A fault from a manifest has `None` in that field, and uses the default definition, `BASE`.
+//! A new variant of the public `FaultKind` would break users' exhaustive matches. So newer faults
+//! go under `later`, and share the variant `Own` with the faults that a manifest defines:
+//!
+//! | fault | its `FaultKind` | its `FaultDef` |
+//! |---|---|---|
+//! | `kill` | `Kill` | from its row |
+//! | `held-links` | `Own(OwnFault("held-links", Some(LaterFault::HeldLinks)))` | from its row |
+//! | from a manifest | `Own(OwnFault(name, None))` | the default, `BASE` |
+//!
+//! A row under `later` begins with the name of a constant for that long value, here
+//! `FaultKind::HELD_LINKS`. Its variant, `HeldLinks`, belongs to `LaterFault` and `Fault`.
 
 macro_rules! fault_list {
     (

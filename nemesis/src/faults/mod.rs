@@ -1,4 +1,10 @@
-//! The list of all faults. A new fault needs:
+//! The list of all faults, and the dispatch to the code that injects them.
+//!
+//! The macro `fault_list!` turns the list into two enums. `FaultKind` is public, and only names a
+//! fault. `Fault` also holds the fault's options. Both have a variant `Own`, for the faults that
+//! users define in their manifests.
+//!
+//! A new fault needs:
 //!
 //! 1. a row in the list below, and its arms in `injection`;
 //! 2. a definition in this folder: the fault's description, and a type for its options if they are
@@ -44,9 +50,11 @@ mod partition;
 mod processes;
 mod strength;
 
-// A row is `Variant(type of its options) = "name" => definition`. A new variant of `FaultKind`
-// would break users' exhaustive matches. So a row under `later` begins with the name of a constant,
-// such as `HELD_LINKS`, which users write in place of a variant.
+// A row is `Variant(type of its options) = "name" => definition`.
+//
+// A new variant of `FaultKind` would break users' exhaustive matches. So newer faults go under
+// `later`, where a row begins with the name of a constant, such as `HELD_LINKS`. The constant is a
+// special value of `FaultKind::Own`, and users write it in place of a variant.
 //
 // Add new rows at the end, because schedules are generated in this order.
 fault_list! {
@@ -120,7 +128,8 @@ impl FaultKind {
     #[doc(hidden)] // former name
     pub const USUAL: &'static [FaultKind] = FaultKind::DEFAULT;
 
-    /// The faults on nodes, but not on their links or the cluster.
+    /// The faults that act on nodes themselves, and can hit several at once. `Damage` and `Upgrade`
+    /// are left out, because they hit one node at a time.
     pub const ON_NODES: &'static [FaultKind] = &[
         FaultKind::Kill,
         FaultKind::Pause,
@@ -191,7 +200,8 @@ pub(crate) mod injection {
     pub use damage::PUT_BACK;
     pub(crate) use partition::heal::CutClaims;
 
-    /// Runs a fault on `nodes`, from claiming them to verifying the heal.
+    /// Runs a fault on `nodes`: reserves them against other faults, installs the fault, heals it,
+    /// and verifies the heal. A fault that hits one node at a time takes `nodes[0]`.
     pub(crate) fn inject<'a>(
         it: &'a mut Injection,
         fault: Fault,
@@ -202,6 +212,7 @@ pub(crate) mod injection {
             Fault::Pause => Box::pin(signals::pause(it, nodes)),
             Fault::Partition(options) => Box::pin(partition::inject(it, nodes, options)),
             Fault::CrashAt(place) => Box::pin(crash_at::inject(it, nodes, place)),
+            // A third-party system changes its members with commands from its manifest.
             Fault::Membership => match it.cluster().member_changes() {
                 Some(changes) => Box::pin(member_commands::inject(it, changes, nodes[0])),
                 None => Box::pin(membership::inject(it, nodes[0])),
@@ -235,7 +246,10 @@ pub(crate) mod injection {
     }
 
     /// Heals a fault again at the end of a run, after its own heal failed. Returns whether that
-    /// succeeded, or `None` for faults that count as healed once their nodes run again.
+    /// succeeded.
+    ///
+    /// Returns `None` if this kind of fault has no second heal. The caller then counts the fault as
+    /// healed if its nodes run again.
     pub(crate) async fn heal_again(it: &mut Injection<'_>, nodes: &[Node]) -> Option<bool> {
         use FaultKind::*;
         match it.report.fault {

@@ -18,6 +18,18 @@ use crate::vocabulary::{Cut, FaultKind, Node, RequestFilter, Strength};
 pub(super) type ProcessFuture<'a, T> = BoxFuture<'a, Result<T, ProcessError>>;
 
 /// Control of node processes.
+///
+/// A node that ends by itself is normally a failure. But some faults, such as an error of the disk,
+/// give it a reason. These methods say which ends are allowed from then on:
+///
+/// | allowed | for a running node | with a restart |
+/// |---|---|---|
+/// | none | `expect_exit(None)` | `restart` |
+/// | one exit code | `expect_exit(Some(code))` | |
+/// | an orderly exit | `may_exit` | `restart_may_exit` |
+/// | any, even a crash | `may_end` | `restart_in_doubt` |
+///
+/// The defaults are for implementations that cannot make these distinctions.
 pub trait Processes: Send + Sync {
     /// Returns the state of the node's process.
     fn state(&self, node: Node) -> ProcessState;
@@ -160,14 +172,14 @@ pub trait Network: Send + Sync {
     /// forgets its connections. Only a network that sees packets can do this.
     fn set_power(&self, _node: Node, _is_on: bool) {}
 
-    /// Begins a fault on the packets of a link, or ends it if the level is `None`. Also takes
-    /// [`FaultKind::HELD_LINKS`], which holds single connections back for a while. Returns an error
-    /// if the fault needs packets, and the network does not see them.
+    /// Begins a fault on the packets of a link, such as a delay or a loss, or ends it if the level
+    /// is `None`. Also takes [`FaultKind::HELD_LINKS`], which holds single connections back for a
+    /// while. Returns an error if the fault needs packets, and the network does not see them.
     fn treat(&self, link: Link, _: FaultKind, _level: Option<Strength>) -> Result<(), LinkError> {
         Err(LinkError::NotPossible { link })
     }
 
-    /// Returns the number of affected packets on a link so far.
+    /// Returns the number of packets on a link that the faults of `treat` have affected so far.
     fn treated(&self, _link: Link) -> u64 {
         0
     }
@@ -240,6 +252,7 @@ pub trait Network: Send + Sync {
     fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult>;
 }
 
+/// Returns the fault on all packets that stands in for a fault on responses.
 fn as_packet_fault(how: FaultKind) -> FaultKind {
     match how {
         FaultKind::LateAnswers => FaultKind::Delay,

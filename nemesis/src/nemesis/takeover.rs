@@ -6,8 +6,9 @@
 //!   second fault                '── trigger point ── kill ── restart ── ready ── healed ──^
 //! ```
 //!
-//! A *claim* reserves a node for one fault. The second fault takes the claim, and the first gets it
-//! back when the second is over. The first fault's time limit does not run in the meantime.
+//! A *claim* reserves a node for one fault. The second fault takes the claim, and the first fault's
+//! claim waits in `interrupted` until the second is over. A third fault can do the same, so that is
+//! a stack for each node. The time limit of an interrupted fault does not run in the meantime.
 
 use std::time::{Duration, Instant};
 
@@ -56,6 +57,8 @@ impl NemesisCore {
 }
 
 impl NemesisState {
+    /// Makes one attempt to claim all these nodes for the fault `id`. `are_running` is true if all
+    /// their processes run.
     fn try_takeover(
         &mut self,
         id: u64,
@@ -75,9 +78,9 @@ impl NemesisState {
             }
         }
 
-        // A power loss may also take a node from a disk error, even if the error has ended the
-        // node. `claim_if_running` moves that claim when the power loss begins, so nothing is left
-        // to do here.
+        // A node with a failing disk is claimed by a disk error, which gives way only to a power
+        // loss. That works even if the error has ended the node. `claim_if_running` moves the claim
+        // when the power loss begins, so nothing is left to do here.
         let has_failing_disk = nodes.iter().any(|it| self.failing_disks.contains(it));
         if has_failing_disk {
             return Takeover::Granted;
@@ -116,6 +119,7 @@ impl NemesisState {
     /// Ends the claims of a fault on these nodes. A fault that it has interrupted gets its node back.
     pub(crate) fn release(&mut self, id: u64, nodes: &[Node]) {
         for node in nodes {
+            // The fault may end while it is interrupted itself. It must not get the node back then.
             let earlier = self.interrupted.entry(*node).or_default();
             earlier.retain(|(other, _)| *other != id);
 

@@ -1,4 +1,11 @@
-//! The nodes that a fault hits, and the links that a partition cuts.
+//! The words with which a user says where a fault hits, as in `--targets leader` or
+//! `--shapes bridge`.
+//!
+//! Most faults have a `Target`, which selects nodes. A partition has a `Shape`, which divides the
+//! nodes, and a `Cut`, which says what happens on the links between the parts. Some targets and
+//! shapes select their node by its `Role`.
+//!
+//! The macro `words!` defines an enum with a name for each variant, and the list `ALL`.
 
 words! {
     /// A role that a node reports. A fault on a role hits the node that has it when the fault is
@@ -20,11 +27,13 @@ impl Role {
         Role::ALL.iter().copied().find(|role| role.name() == name)
     }
 
-    /// Returns whether the needed role, if any, is among the `known` roles.
+    /// Returns whether a system can serve a target or a shape that needs the role `needed`. `known`
+    /// has the roles that the system's nodes report. If no role is needed, any system can.
     pub fn is_had(needed: Option<Role>, known: &[Role]) -> bool {
         needed.is_none_or(|role| known.contains(&role))
     }
 
+    /// Returns the words that complete "a node …" in a message.
     pub(crate) fn predicate(self) -> &'static str {
         match self {
             Role::Leader => "leads",
@@ -81,7 +90,8 @@ words! {
 }
 
 words! {
-    /// The way in which a link is cut.
+    /// The way in which a link is cut. Some cuts have a direction. The *named side* is then the
+    /// side with the nodes that the fault lists as its targets.
     Cut, "a cut", {
         /// Nothing passes. Data waits, and is delivered after the heal.
         Hold = "hold",
@@ -92,9 +102,9 @@ words! {
         Mute = "mute",
         /// The named side receives no data from the other nodes, which still receive its data.
         Deaf = "deaf",
-        /// No packet leaves one side. TCP soon stops in the other direction, too.
+        /// No packet leaves the named side. TCP soon stops in the other direction, too.
         Out = "out",
-        /// No packet reaches one side. TCP soon stops in the other direction, too.
+        /// No packet reaches the named side. TCP soon stops in the other direction, too.
         In = "in",
     }
 }
@@ -106,7 +116,7 @@ impl Cut {
     #[doc(hidden)] // former name
     pub const USUAL: &'static [Cut] = Cut::DEFAULT;
 
-    /// Returns whether links from the named side are cut, and whether links to it are.
+    /// Returns the directions that are cut, as `(from the named side, to the named side)`.
     pub fn ways(self) -> (bool, bool) {
         match self {
             Cut::Hold | Cut::Reset => (true, true),
@@ -137,14 +147,17 @@ impl Shape {
         Role::named(self.name().strip_prefix("isolate-")?)
     }
 
-    /// Returns the possible sizes of the smaller side, or `None` if there are too few nodes or the
-    /// shape cannot be generated. A ring has all nodes.
+    /// Returns the possible numbers of targets for this shape in a cluster of `nodes` nodes.
+    ///
+    /// The targets are the nodes of the smaller side. Two shapes have no sides: the target of a
+    /// bridge is the one node that keeps its links, and the targets of a ring are all nodes.
+    ///
+    /// Returns `None` if there are too few nodes, and for `Links`, which is never generated.
     pub fn side_sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
         match self {
             Shape::IsolateOne | Shape::IsolateLeader | Shape::IsolateCoordinator if nodes >= 2 => {
                 Some(1..=1)
             }
-            // The target of a bridge is the one node that keeps its links.
             Shape::Bridge if nodes >= 3 => Some(1..=1),
             Shape::MajorityMinority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
             Shape::MajoritiesRing if nodes >= 4 => Some(nodes..=nodes),
@@ -155,7 +168,7 @@ impl Shape {
 }
 
 impl Target {
-    /// The targets that are hit at the same time.
+    /// The targets whose nodes are all hit at the same time: every target but `Rolling`.
     pub const AT_ONCE: &'static [Target] = &[
         Target::One,
         Target::Minority,
@@ -178,7 +191,8 @@ impl Target {
                 Some(1..=1)
             }
             Target::Minority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
-            // `all` is a separate target, except where no smaller majority exists.
+            // A majority spares at least one node, so that it differs from `All`. With one or two
+            // nodes that is impossible, and the last case below applies.
             Target::Majority if nodes >= 3 => Some(nodes / 2 + 1..=nodes - 1),
             Target::Rolling if nodes >= 2 => Some(nodes..=nodes),
             Target::Majority | Target::All if nodes >= 1 => Some(nodes..=nodes),

@@ -1,15 +1,17 @@
-//! Lets a container that runs with the user's own id write to its bind mounts, without root.
+//! Lets a container write to its bind mounts if it runs with the id of the person who runs
+//! Tribunal, the *host id*.
 //!
-//! A Compose file may say `user: 1000` or `PUID=1000`, so that the container owns the mounted
-//! project. But our containers run in a user namespace in which the user is root. The project
-//! therefore appears to belong to root, and the id 1000 cannot write to it.
+//! Say that the host id is 1000. A Compose file may then say `user: 1000` or `PUID=1000`, so that
+//! the container owns the mounted project. But without root, our containers run in a user namespace
+//! that maps the host id to root. Inside it, the project appears to belong to root, and 1000 is an
+//! unrelated id from the range in `/etc/subuid`, which cannot write to the project.
 //!
-//! A `chown` of the project would change the user's real files. But a container never mounts those
+//! A `chown` of the project would change the real files. But a container never mounts those
 //! directly. A mounted file is a copy. A mounted folder is the lower layer of an overlay, whose
 //! upper layer receives all changes. So before the container starts:
 //!
-//! 1. `hand_over` gives these copies and upper layers to the user's id. It also recreates the
-//!    project's folders in the upper layer, with that owner.
+//! 1. `hand_over` gives these copies and upper layers to the container's id 1000. It also recreates
+//!    the project's folders in the upper layer, with that owner.
 //! 2. The files in those folders still belong to root, so `capabilities` lets the container
 //!    override their permissions.
 
@@ -30,9 +32,11 @@ use crate::stack::MountSource;
 /// dependencies, which lie deeper.
 const FOLDERS_MAX: usize = 2000;
 
+/// The capabilities to read and write any file, and to act as its owner, as `chmod` requires.
 const CAPABILITIES: [&str; 2] = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"];
 
 /// Returns the extra capabilities that the container's first process needs if it runs as `user`.
+/// `outside_user` is the host id, or `None` without a user namespace.
 pub fn capabilities(launch: &Launch, user: u32) -> &'static [&'static str] {
     if outside_user() == Some(user) && writable_binds(launch).next().is_some() {
         return &CAPABILITIES;
@@ -40,8 +44,8 @@ pub fn capabilities(launch: &Launch, user: u32) -> &'static [&'static str] {
     &[]
 }
 
-/// Makes the user's id the owner of a container's writable bind mounts, if its `user` or a variable
-/// such as `PUID` has that id.
+/// Makes the number of the host id the owner of a container's writable bind mounts, if the
+/// container uses that number.
 pub fn hand_over(launch: &Launch) -> io::Result<()> {
     let Some(id) = outside_user().filter(|id| uses_id(launch, *id)) else {
         return Ok(());
@@ -58,6 +62,8 @@ pub fn hand_over(launch: &Launch) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns whether the container runs as `id`, or may switch to it. Some images start as root, and
+/// take their id from a variable such as `PUID` or `USER_ID`. Any name that ends in `ID` counts.
 fn uses_id(launch: &Launch, id: u32) -> bool {
     let process = &launch.service.process;
     let user = ContainerUser::find(&launch.service.image.root, &process.user, &[]);
@@ -66,8 +72,9 @@ fn uses_id(launch: &Launch, id: u32) -> bool {
         || variables.any(|(name, value)| name.ends_with("ID") && value.parse() == Ok(id))
 }
 
+/// Returns the copy or the overlay behind each writable bind mount.
 fn writable_binds(launch: &Launch) -> impl Iterator<Item = &Storage> {
-    // The first mount of a launch is its root folder.
+    // `launch.mounts` has the root folder, and then one entry for each mount of the service.
     let mounts = launch.service.mounts.iter().zip(&launch.mounts[1..]);
     let binds = mounts
         .filter(|(mount, _)| matches!(mount.source, MountSource::Bind(_)) && !mount.is_read_only);

@@ -42,6 +42,7 @@ fn enter(run: &Path) -> io::Result<()> {
     let view: HostView = serde_json::from_slice(&fs::read(HostView::file(run))?)?;
     let working_folder = env::current_dir()?;
     unshare(CloneFlags::CLONE_NEWNS)?;
+    // Keep the mounts below from spreading back to the harness's namespace.
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
 
     // Open everything that will be mounted first. The containers' versions lie in the run's folder,

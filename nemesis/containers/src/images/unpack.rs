@@ -30,8 +30,8 @@ const MUSL_LOADERS: [&str; 2] = ["/lib/ld-musl-x86_64.so.1", "/lib/ld-musl-aarch
 
 /// Fills the folder of an image in the cache.
 pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
-    // Leave the caller's session, so that the container is removed even if the user's command is
-    // killed.
+    // Leave the caller's session, so that a signal such as Ctrl-C does not reach this process. It
+    // must live on to remove the container. `extract` notices that the caller has gone, and stops.
     let _ = setsid();
     let container = format!("tribunal-unpack-{}-{}", short_hash(id), getpid());
     remove(folder)?;
@@ -66,8 +66,8 @@ pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
 
 /// Removes the folder of an image, if there is one.
 pub fn remove(folder: &Path) -> Result<(), String> {
-    // First remove `image.json`, which marks the image as complete. Without that file, nobody uses
-    // the remaining files.
+    // First remove the file `FACTS`, which marks the image as complete. Without that file, nobody
+    // uses the remaining files.
     let _ = fs::remove_file(folder.join(FACTS));
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.to_string()),
@@ -111,6 +111,7 @@ fn extract(input: impl Read, root: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     let mut folder_times = Vec::new();
     for entry in archive.entries()? {
+        // A process gets another parent when its own exits.
         if getppid() != parent {
             return Err(io::Error::other("nobody waits for the image any more"));
         }

@@ -212,8 +212,8 @@ fn runtime_command(launch: &Launch, bundle: &Bundle) -> Command {
         command.args(["--rootless", "true"]);
     }
 
-    // The harness's preloaded libraries are meant for the container and not for the runtime, and so
-    // is a systemd socket.
+    // The harness's preloaded libraries are meant for the container, and not for the runtime. The
+    // runtime must not use a systemd socket of the harness either.
     command.env_remove("LD_PRELOAD").env_remove("NOTIFY_SOCKET");
     signals::detach(&mut command);
     command

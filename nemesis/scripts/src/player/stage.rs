@@ -23,9 +23,9 @@ use crate::wait::{Ballast, Wait};
 pub enum Miss {
     /// A step did not achieve what it says, for this reason.
     Goal(String),
-    /// No node took over from the target, in a service that has no probe for its leader. The target
-    /// is then presumed to be the leader. Rounds that hit other nodes may succeed, but prove
-    /// nothing about a failover.
+    /// No node took over from the target. The service has no probe for its leader, so this suggests
+    /// that the target was the leader. Later rounds may succeed just because they hit another node,
+    /// and then prove nothing about a failover.
     AtLeader(String),
     /// The time of the run is over.
     NoTime,
@@ -63,12 +63,14 @@ pub trait Stage {
     /// Records that the fault of the step at this position is skipped.
     fn note_skip(&mut self, position: usize);
 
-    /// Records that the steps have ended. `are_met` is true if none missed. The heal comes next.
+    /// Records that the steps have ended. `are_met` is true if no step ended in a `Miss`. The heal
+    /// comes next.
     async fn note_end_of_steps(&mut self, are_met: bool);
 
     /// Returns the time at which the run gives up the round.
     fn deadline(&self) -> Option<Instant>;
 
+    /// Returns the interface for the steps that run commands, start nodes or read logs.
     fn operator(&mut self) -> &mut dyn Operator;
 
     /// Returns whether the process of a node is alive and not paused.
@@ -113,12 +115,14 @@ pub trait Stage {
     /// Waits until a fault is in place. Returns false if that takes too long.
     async fn await_in_place(&self, id: u64) -> bool;
 
+    /// Waits until a fault has ended.
     async fn await_end(&self, id: u64);
 
     fn has_ended(&self, id: u64) -> bool;
 
     fn report(&self, id: u64) -> Option<FaultReport>;
 
+    /// Returns the reason why a round does not count, for a fault that had no effect.
     fn explain_no_effect(&self, report: &FaultReport) -> Miss;
 
     /// Waits for the clients' operations from now on to meet a condition, such as 25 acknowledged
@@ -141,9 +145,11 @@ pub trait Stage {
     /// the stage becomes broken.
     async fn await_catch_up(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
-    /// Waits until the remaining nodes have taken over. `only_fault` is set if all faults that wait
-    /// for their heal have the same nodes. If the contract promises to survive that fault, the
-    /// system is held to the promise.
+    /// Waits until the remaining nodes have taken over.
+    ///
+    /// `only_fault` is set only if all faults
+    /// that wait for their heal hit the same nodes, and is then one of them. If the contract
+    /// promises to survive that fault, the system is held to the promise.
     async fn await_failover(
         &mut self,
         wait: &Wait,
@@ -221,8 +227,11 @@ impl CommandOutcome {
     /// The number of characters of a line that a message shows. JSON often comes as a single line.
     pub const LINE_LENGTH_MAX: usize = 300;
 
-    /// Returns whether the outcome meets the step's expectation. A pattern may be that of an error,
-    /// so only its absence needs exit code 0.
+    /// Returns whether the outcome meets the step's expectation.
+    ///
+    /// A step may expect an error message, so a command that prints the pattern need not succeed.
+    /// But a step that expects a pattern to be absent needs exit code 0: a failed command shows
+    /// nothing.
     pub fn satisfies(&self, step: &CommandStep) -> bool {
         let has_succeeded = self.end == CommandEnd::Succeeded;
         match &step.expectation {

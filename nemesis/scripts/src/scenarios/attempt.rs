@@ -12,10 +12,17 @@ use tribunal_nemesis::schedule::Targets;
 
 use super::{ScriptWriter, ServiceLayout};
 
-/// The default size of a third-party cluster.
+/// The default number of nodes of a system that is not built in. The scenario `failover` is tuned
+/// to this size.
 pub(super) const SMALL_CLUSTER: usize = 3;
 
-/// The priority of an attempt, highest first. If time runs out, the last attempts are left out.
+/// The place of an attempt in the load, and its priority if time is short.
+///
+/// The load takes `Essential`, `First`, `Basic`, `Further` and `Spare` attempts in this order, so a
+/// lack of time costs the later ones. A scenario chooses among the last three. Unless it has chosen
+/// `Spare`, its first turn is then promoted to `Essential` or `First`, so that it is tried early.
+///
+/// `Walk`, `Closing` and `Last` are not priorities, but fixed places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// The first turn of `crash` or `failover` at a service.
@@ -71,9 +78,11 @@ pub struct Attempt {
     pub edge: Option<Targets>,
     /// The main kind of fault. A `script` that works with several kinds reads its kind from here.
     pub kind: FaultKind,
-    /// The minimum number of turns. The script is then repeated until `repeats_for` has passed.
+    /// The minimum number of turns.
     pub turns: usize,
+    /// After those turns, more follow until this time has passed.
     pub repeats_for: Duration,
+    /// The event that the turns are meant to bring about, if any.
     pub evidence: Option<Evidence>,
     /// Writes the steps of a turn. No steps mean that there is nothing more to try.
     pub script: fn(&mut ScriptWriter<'_>),
@@ -105,8 +114,8 @@ impl Attempt {
         }
     }
 
-    /// Gives the attempt one turn for each node if no probe finds the leader, since any node may
-    /// then be the leader.
+    /// Sets the turns of an attempt that should hit the leader. One turn is enough if the nodes
+    /// report their leader. Otherwise any node may be the leader, so each gets a turn.
     pub(super) fn for_any_leader(self, service: &ServiceLayout) -> Attempt {
         let turns = match service.leader {
             Some(_) => 1,

@@ -4,7 +4,7 @@
 //! rounds, called *turns*: `turns` of them, and more until `repeats_for` has passed.
 //!
 //! A run may run out of time, so each scenario should have one turn before any has two. The first
-//! turn of a scenario is therefore split off from its attempt, and gets a higher `Rank`. Then
+//! turn of a scenario is therefore split off from its attempt, and gets an earlier `Rank`. Then
 //! everything is sorted by rank:
 //!
 //! | rank | holds |

@@ -1,4 +1,5 @@
-//! The walk: one node or minority after another is cut off, with no heal between them.
+//! The walk: one node or minority after another is cut off, with no heal between them. Here, █ is
+//! the time for which a node is cut off:
 //!
 //! ```text
 //!   n1   ████████████·····················████████████·······
@@ -38,6 +39,7 @@ use self::walker::Walker;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
+    // The report counts the walk's rounds once, and not for each service.
     is_of_all_services: true,
     ..Scenario::new("walk", attempts)
 };
@@ -45,6 +47,7 @@ pub const SCENARIO: Scenario = Scenario {
 /// The ways to take a node away. The walk uses the first that the run and the contract allow.
 const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
 
+/// The ways to restart a node during a move.
 const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
 
 /// The time of a walk among replicas: half of a default run.
@@ -56,13 +59,14 @@ const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 /// The time of a walk through the whole system. Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
-/// The minimum numbers of rounds, which an `Attempt` calls turns. The first round with the fault
-/// `held-links`, which stalls single connections, is the third among replicas and the second
-/// through the system. These numbers include it, so a report says if there was no time for it.
+/// The minimum numbers of rounds, which an `Attempt` calls turns. The fault `held-links`, which
+/// stalls single connections, first comes in the third round among replicas, and in the second
+/// round through the system. Each minimum reaches up to that round, so that the report says if a
+/// run had no time for it.
 const TURNS_AMONG_REPLICAS: usize = 3;
 const TURNS_THROUGH_SYSTEM: usize = 2;
 
-/// The nodes among which a round moves.
+/// The *ground* of a walk: the nodes among which it moves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Ground {
     /// The nodes of one service, where a majority can continue without the others.

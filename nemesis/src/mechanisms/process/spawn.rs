@@ -1,11 +1,14 @@
 //! The thread that starts all node processes.
 //!
-//! On Linux, `PR_SET_PDEATHSIG` fires when the starting *thread* ends, not its process. A thread of
-//! an async runtime's pool would take its nodes with it, so one long-lived thread starts them all.
+//! No node may outlive the harness, even if the harness is killed. Two mechanisms ensure that:
 //!
-//! The *guardian* is a helper process that kills the remaining processes of nodes if the harness is
-//! killed. It finds them by their process group, and by their *mark*: an environment variable that
-//! they inherit.
+//! - On Linux, the kernel kills a node when its parent ends (`PR_SET_PDEATHSIG`), and
+//!   `ENDS_WITH_PARENT` is true. The parent is the starting *thread*, not its process. A thread of
+//!   an async runtime's pool would take its nodes with it, so one long-lived thread starts them
+//!   all.
+//! - The *guardian* is a helper process that kills the remaining processes of nodes. It finds them
+//!   by their process group, and by their *mark*: an environment variable that they inherit. On
+//!   Linux, only the children of nodes depend on it. Elsewhere, no node starts without it.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -112,7 +115,8 @@ fn spawn(
     if let Some(clock) = &setup.clock {
         clock.give_to(&mut builder);
     }
-    // The interception of file calls can make them fail with `EINTR`. This library repeats them.
+    // For disk faults, the harness intercepts the node's file calls. That can make a call fail with
+    // `EINTR`, so preload a library that repeats such calls.
     if setup.disk.is_some() {
         retry::preload(&mut builder, &command.directory)?;
     }
@@ -142,6 +146,7 @@ fn spawn(
         });
     }
 
+    // `track_fds` notes if the start fails because the harness has too many open files.
     let child = track_fds(builder.spawn());
     if let Some(guardian) = guardian {
         match &child {

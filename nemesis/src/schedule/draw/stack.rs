@@ -52,8 +52,9 @@ pub struct EdgeOptions {
 
 impl StackOptions {
     /// Returns the duration that a run needs so that every place gets every kind of fault once,
-    /// which is called a *round* here. The result is at most about a minute, unless each place and
-    /// each kind need longer to occur at all.
+    /// which is called a *round* here. With many places and kinds, that would take too long. So the
+    /// time is capped at about a minute. The cap is raised if it is too short for every place to
+    /// get some fault, and for every kind to hit some place.
     pub fn time_for_round(&self) -> Duration {
         // The duration depends neither on the seed, nor on whether a fault may roll through the
         // nodes one after the other.
@@ -74,17 +75,17 @@ impl StackOptions {
         let services = self.services.iter().map(|service| Place {
             name: service.service.name.clone(),
             options: service.options.clone(),
-            // No other fault may hit a claimed service at the same time.
+            // A fault *claims* services, which no other fault may hit at the same time. That of a
+            // service claims only the service, and that of an edge claims both ends.
             claims: std::slice::from_ref(&service.service.name),
             has_shared_limit,
             service: Some(service),
             edge: None,
         });
 
-        // A fault hits an edge as a whole, like a cluster of one node.
+        // A fault hits an edge as a whole, like a cluster of one node without roles.
         let edges = self.edges.iter().map(|edge| Place {
             name: edge.edge.to_string(),
-            // An edge has no roles, and counts as one node.
             options: ScheduleOptions {
                 strengths: common.strengths.clone(),
                 ..ScheduleOptions::new(&edge.faults, &[], 1, common.duration)

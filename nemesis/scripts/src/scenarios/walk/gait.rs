@@ -1,12 +1,15 @@
 //! Chooses the `Gait`, the parameters of one round of the walk. The walk cuts off one minority
-//! after another, and each cut is a *move*. Further ingredients are restarts, clients that contend
-//! for the same keys, and *holds*, in which the fault `held-links` stalls a connection for a
-//! moment.
+//! after another, and each such step is a *move*. Further ingredients are restarts, clients that
+//! contend for the same keys, and *holds*, in which the fault `held-links` stalls a connection for
+//! a moment.
 //!
 //! Most bugs need two or three similar moves in a row, and any other ingredient spoils those: a
 //! restart makes a deposed leader forget its clients, and holds slow down the elections. So a round
 //! has only a few ingredients, and much of each (Groce et al., "Swarm testing", ISSTA 2012, section
 //! 2).
+//!
+//! `Gait::draw` takes the round's `Theme` from a fixed rotation. The theme then decides what a move
+//! waits for (`Pace`), and how likely each ingredient is (`MoveShares`).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,7 +23,7 @@ use super::Ground;
 use crate::scenarios::ScriptWriter;
 
 /// The themes of successive rounds. The order repeats, so that a short run has each theme. The
-/// plainest causes come first.
+/// simplest themes come first.
 const THEMES: [Theme; 9] = [
     Theme::Leaders,
     Theme::Restarts,
@@ -116,6 +119,7 @@ impl Gait {
     /// Chooses the parameters for the script's round. `ground` says whether the round moves among
     /// the replicas of one service, or among the nodes of all services.
     pub fn draw(script: &mut ScriptWriter<'_>, ground: Ground) -> Gait {
+        // `turn` counts the earlier rounds of this walk. `layout` describes the system under test.
         let (layout, turn) = (script.layout, script.turn);
         let failover = failover_time(script);
         let can_hold = ground.held_services(script).next().is_some();
@@ -123,10 +127,11 @@ impl Gait {
         let theme = match THEMES[turn % THEMES.len()] {
             Theme::Races if !can_hold => Theme::Mixed,
             // A walk through the whole system has no leaders to depose. Its only gain over the
-            // other scenarios is that faults overlap. So `Leaders` becomes `Restarts`, where
-            // restarts overlap cuts. The next round would repeat that theme, and becomes `Races`,
-            // where they overlap holds.
+            // other scenarios is that faults overlap. So use `Restarts`, where restarts overlap
+            // cuts.
             Theme::Leaders if ground == Ground::WholeSystem => Theme::Restarts,
+            // That would give two rounds of `Restarts` in a row. In `Races`, restarts overlap
+            // holds.
             Theme::Restarts if ground == Ground::WholeSystem && can_hold => Theme::Races,
             theme => theme,
         };

@@ -6,8 +6,18 @@
 //! workload, and again after the shutdown, `end_phase` checks that the recorded calls explain the
 //! real files.
 //!
-//! The fault `power-loss` uses a recorder too, to learn which changes it may undo. Its recording is
-//! called an *account*: it is for one node, and forgets the changes that are durable.
+//! The command calls the methods in this order:
+//!
+//! 1. `new` or `begin`, and then `adopt_folder` and `assume_sync` for the nodes that need them.
+//! 2. `end_start`, once the cluster serves.
+//! 3. `end_phase`, after the workload and after the shutdown.
+//! 4. `finish`, which returns the recording.
+//!
+//! The calls themselves are added by other modules, through `lock`. A recording has two images of
+//! the folders: `first` is from before all calls, and `latest` is the result of the calls so far.
+//!
+//! The fault `power-loss` uses a recorder too, as an undo log of the changes that it may discard.
+//! The code calls that an *account*. It is for one node, and forgets the changes that are durable.
 
 use std::fs;
 use std::io;
@@ -32,7 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct CallRecorder {
     recording: Mutex<Recording>,
-    /// The device of the data folders.
+    /// The device of the data folders. `None` for an undo log, or if there are no folders.
     device: Option<u64>,
 }
 
@@ -52,7 +62,7 @@ impl CallRecorder {
         Ok(recorder)
     }
 
-    /// Creates a recorder that keeps an account of one data folder, from the first call of its
+    /// Creates a recorder that keeps the undo log of one data folder, from the first call of its
     /// node.
     pub(crate) fn for_account(folder: PathBuf) -> CallRecorder {
         CallRecorder {
@@ -76,7 +86,8 @@ impl CallRecorder {
             folders,
             latest: first.clone(),
             first,
-            // The number lets a delayed sync notice that its recording has been replaced.
+            // Syncs are delayed on purpose, so one may outlast its recording. It notices that by
+            // this number.
             generation: recording.generation + 1,
             ..Recording::default()
         };
@@ -101,8 +112,8 @@ impl CallRecorder {
         Ok(())
     }
 
-    /// Returns a note for the user, if a node was refused io_uring or Linux AIO since the recording
-    /// began or ended. Their writes cannot be recorded.
+    /// Returns a note for the user, if a node has asked for io_uring or Linux AIO since the last
+    /// `begin` or `finish`. These are refused, because their writes cannot be recorded.
     pub fn refusal(&self) -> Option<&'static str> {
         let recording = self.lock();
         recording
@@ -120,6 +131,7 @@ impl CallRecorder {
     /// first start of containers, whose entry points seldom sync the files that they set up.
     pub fn assume_sync(&self) {
         let mut recording = self.lock();
+        // First add the changes that no call shows, such as writes to mapped files.
         recording.compare_watched();
         // A file may have got its content without a recorded call. That is harmless here, because
         // no crash can take the content away any more.
@@ -140,9 +152,11 @@ impl CallRecorder {
         }
     }
 
-    /// Marks the end of the workload or of the shutdown, with a crash point for each node. Returns
-    /// the number of calls, or the path of a file that differs from the recording. Nodes wait in
-    /// the meantime.
+    /// Marks the end of the workload or of the shutdown, with a crash point for each node. Then
+    /// compares the recording with the real files. The nodes' calls block during that time.
+    ///
+    /// Returns `Ok(Ok(number of calls))` if the recording is complete, and `Ok(Err(path))` if it
+    /// does not explain that file. The outer error means that the files could not be read.
     pub fn end_phase(&self) -> io::Result<Result<usize, PathBuf>> {
         let mut recording = self.lock();
         for node in 0..recording.folders.len() {
@@ -178,8 +192,8 @@ impl CallRecorder {
     }
 }
 
-/// Returns a path that keeps differing from the recording. A call that was allowed to continue may
-/// not have taken effect yet, so one difference or error proves nothing.
+/// Returns a path that keeps differing from the recording. A call may be recorded, while the kernel
+/// has not executed it yet. So a single difference or error proves nothing.
 fn find_lasting_difference(recording: &mut Recording) -> io::Result<Option<PathBuf>> {
     let mut difference = Ok(None);
     for _ in 0..READS_MAX {

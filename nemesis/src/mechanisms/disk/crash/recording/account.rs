@@ -1,9 +1,9 @@
-//! Keeps what is needed to undo a node's unsynced changes, for the fault `power-loss`.
+//! The undo log of a node's unsynced changes, for the fault `power-loss`.
 //!
 //! The node writes to its real files. The harness intercepts these system calls, and lists their
 //! smallest changes, the *steps*, in a `Recording`. `tribunal crashes` keeps all steps and all
-//! data. A run is too long for that, so it keeps an *account* for each node: a recording of only
-//! the steps that are not durable yet.
+//! data. A run is too long for that, so it keeps an undo log for each node: a `Recording` of only
+//! the steps that are not durable yet. The code calls such a recording an `account`.
 //!
 //! ```text
 //!   first: the disk  ──  steps: the unsynced changes  ──>  latest: the real files
@@ -19,11 +19,15 @@
 //! 3. The node syncs `db`. A later clean-up (`write_back.rs`) applies the step to `first`, and
 //!    frees the step and the page.
 //!
-//! A change that cannot be undone *counts as synced*. That favours the system under test, and never
-//! causes a false alarm. A *watched* file changes without calls, as a mapped file does, so its
-//! steps are found by comparing it with `latest`.
+//! A change that cannot be undone *counts as synced*, so a power loss keeps it. That can hide a
+//! bug, but never causes a false alarm, because a real kernel may also write any change back at
+//! once.
 //!
-//! The methods here do nothing for the full recording of `tribunal crashes`.
+//! A *watched* file changes without calls, as a mapped file does, so its steps are found by
+//! comparing it with `latest`.
+//!
+//! The full recording of `tribunal crashes` gets the same calls. The methods that prepare for a
+//! call, such as `refresh` and `back_up`, do nothing there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -40,10 +44,10 @@ use crate::disk::crash::image::{Change, InodeId, Page, read_pages};
 /// about 20 ms.
 pub(super) const READ_MAX: u64 = 16 << 20;
 
-/// The position of an account's node in the recording. Unlike a full recording, it has only one.
+/// The index of the node in an undo log. Unlike a full recording, an undo log has only one node.
 pub(super) const ONLY_NODE: usize = 0;
 
-/// The state that an account needs in addition to that of a full recording.
+/// The fields that an undo log has in addition to those of every `Recording`.
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     /// The numbers of the backed-up pages, for each file that calls have changed.
@@ -85,7 +89,7 @@ pub(super) fn is_small(file: &File, from: u64) -> bool {
 }
 
 impl Recording {
-    /// Creates an account that is not open yet.
+    /// Creates an undo log that records nothing until `open_account`.
     pub(crate) fn new_account(folder: PathBuf) -> Recording {
         Recording {
             folders: vec![folder],
@@ -102,17 +106,17 @@ impl Recording {
         self.account.as_mut().expect("only accounts get here")
     }
 
-    /// Begins a call that the account adds by itself, and that needs no description. Returns the
-    /// number of earlier steps.
+    /// Begins an entry for steps that the harness adds without a system call of the node, such as
+    /// the sync of a file that counts as synced. Returns the number of earlier steps.
     pub(super) fn begin_own_call(&mut self) -> usize {
         self.begin_call(ONLY_NODE, String::new())
     }
 
-    /// Opens the account, with the current files counting as synced. This fails while the data
-    /// folder does not exist, and a node may create that itself. So every intercepted call tries
-    /// it.
+    /// Starts the undo log, with the current files counting as synced. That does nothing while the
+    /// data folder does not exist, and a node may create the folder itself. So every intercepted
+    /// call tries again.
     pub(crate) fn open_account(&mut self) {
-        // An account that is not idle is open already.
+        // An undo log that is not idle has started already.
         if !self.is_account() || !self.is_idle() {
             return;
         }
@@ -128,8 +132,8 @@ impl Recording {
         }
     }
 
-    /// Empties the account. The node's next call opens it again, so all changes until then count as
-    /// synced.
+    /// Empties the undo log. The node's next call starts it again, so all changes until then count
+    /// as synced.
     pub(crate) fn close_account(&mut self) {
         let has_changes = self.has_changes();
         // Keep the note of a file that changed without a recorded call. The next power loss must
@@ -140,7 +144,7 @@ impl Recording {
         self.unexplained_file = unexplained_file;
     }
 
-    /// Closes an account if a call is about to rename or delete the data folder itself. Returns
+    /// Empties the undo log if a call is about to rename or delete the data folder itself. Returns
     /// whether it did.
     pub(crate) fn close_if_moved(&mut self, paths: &[PathBuf]) -> bool {
         let is_moved = self.is_account() && paths.contains(&self.folders[0]);
@@ -173,8 +177,8 @@ impl Recording {
         self.compare(id);
     }
 
-    /// Backs up the pages that contain `bytes`, unless that was done before. Pages of zeros need no
-    /// backup.
+    /// Backs up the pages that contain `bytes`, unless that was done before. Pages of zeros are
+    /// left out, because both copies read a missing page as zeros.
     pub(crate) fn back_up(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
         let end = bytes.end.min(self.size(id));
         let Some(account) = &mut self.account else {
@@ -205,7 +209,7 @@ impl Recording {
     }
 
     /// Backs up the data from `offset` on, which a call is about to cut off or delete. If there is
-    /// too much, the call counts as synced. A real disk may also apply any call at once.
+    /// too much, the call counts as synced.
     pub(crate) fn back_up_from(&mut self, id: InodeId, path: &Path, offset: u64) {
         // A symbolic link has a `target`, and no pages to back up.
         if !self.is_account() || self.latest.inodes[id].target.is_some() {
@@ -217,6 +221,7 @@ impl Recording {
             self.copy_permissions(id, path);
         }
 
+        // A watched file that is too large to compare has changes that no step describes.
         let is_comparable = self.watched.get(&id).is_none_or(|it| it.is_comparable);
         // A folder can be restored only if it is empty.
         let mut can_back_up = self.latest.inodes[id].entries.is_empty();
@@ -233,9 +238,9 @@ impl Recording {
         }
     }
 
-    /// Notes that a call changes the page with this number. Its former content must not be backed
-    /// up after that. Returns whether a failed sync had dropped the page, which can now reach the
-    /// disk again.
+    /// Notes that a call changes the page with this number. The page counts as backed up from then
+    /// on, because a later backup would take the new content for the old. Returns whether a failed
+    /// sync had dropped the page, which can now reach the disk again.
     pub(super) fn mark_dirty(&mut self, id: InodeId, number: u64) -> bool {
         let Some(account) = &mut self.account else {
             return false;
@@ -253,6 +258,8 @@ impl Recording {
             return;
         }
 
+        // Apply the durable steps. Then discard the file's other writes, so that no sync saves
+        // them.
         self.write_back();
         for step in take(&mut self.steps) {
             match &step.change {
@@ -281,7 +288,7 @@ impl Recording {
         }
     }
 
-    /// Prepares the account for a restart of the node. Unsynced data is still only in the cache,
+    /// Prepares the undo log for a restart of the node. Unsynced data is still only in the cache,
     /// and can still be lost.
     pub(crate) fn note_restart(&mut self) {
         self.account().torn = None;
