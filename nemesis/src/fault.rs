@@ -46,7 +46,9 @@ pub struct FaultInfo {
     /// The names of the fault's own options in a schedule, such as `shape`.
     #[serde(skip)]
     pub options: &'static [&'static str],
-    /// True if the rest of the cluster must do without the nodes that the fault hits.
+    /// True if the nodes that the fault hits may be of no use to the others while it lasts, as with
+    /// a crash or a partition. Such nodes count towards the number of failed nodes that the system
+    /// claims to survive. A node with a wrong clock, for example, does not.
     #[serde(skip)]
     pub takes_nodes_away: bool,
     /// The fault's effect on the life of node processes: it never, maybe or always ends them.
@@ -67,7 +69,7 @@ pub enum FaultScope {
     Clocks,
     /// The syncs and writes of node processes.
     Disks,
-    /// The processor time of node processes: their means to do any work.
+    /// The processor time that node processes get.
     Means,
     /// The files that node processes can open.
     Files,
@@ -106,8 +108,9 @@ pub fn faults() -> &'static [FaultInfo] {
 pub(crate) struct FaultDef {
     pub info: FaultInfo,
     /// True only for `damage`. By default, a system need survive damaged files at only one node in
-    /// a run, and only while the others are there to repair it. So the fault keeps to the same
-    /// nodes, and comes only while no other node is down, paused or cut off.
+    /// a run, and only while the others are there to repair it. So a random schedule has two rules
+    /// for this fault: it hits the same nodes each time, and it comes only while no other node is
+    /// down, paused or cut off.
     pub is_exclusive: bool,
     /// For a fault on disks, a function that returns the kind of file call that the harness must
     /// intercept.
@@ -195,7 +198,8 @@ impl FaultKind {
         self.info().strikes == FaultScope::Packets
     }
 
-    /// Returns whether the fault changes the traffic on links that stay open.
+    /// Returns whether the fault disturbs the traffic on links, without cutting them as a partition
+    /// does.
     pub fn treats_traffic(self) -> bool {
         self.is_on_packets() || self == FaultKind::HELD_LINKS
     }
@@ -212,6 +216,9 @@ impl FaultKind {
     /// Returns whether the fault claims its nodes, so that no other claiming fault may hit them.
     /// Such faults could hide each other's effects. For example, a fault on packets does nothing to
     /// a node that is down, and a user's fault command could do anything to its node.
+    ///
+    /// A fault on links, such as a partition, and a request to the cluster claim no nodes. They can
+    /// therefore coincide with a crash.
     pub fn claims_nodes(self) -> bool {
         !matches!(self.info().strikes, FaultScope::Links | FaultScope::Cluster)
     }
@@ -227,9 +234,11 @@ impl FaultKind {
         self.info().strikes == FaultScope::Cluster
     }
 
-    /// Returns whether the fault must wait until earlier faults are over, in a cluster that
-    /// recovers slowly. An upgrade runs alongside the other faults, so that they hit a cluster with
-    /// both versions.
+    /// Returns whether the fault *takes turns*. If a cluster recovers slowly, a random schedule has
+    /// such faults one after another, with a rest after each.
+    ///
+    /// Requests to the cluster and upgrades keep their own pace. An upgrade runs alongside the
+    /// other faults, so that they hit a cluster with both versions.
     pub(crate) fn takes_turns(self) -> bool {
         !self.is_asked_for() && self != FaultKind::Upgrade
     }
@@ -244,20 +253,21 @@ impl Strength {
     /// Returns whether a fault of `kind` can have this strength.
     pub fn fits(self, kind: FaultKind) -> bool {
         // Zeroing both numbers compares only the variants, that is, the units.
-        let same = |known: Strength| known.with(0) == self.with(0);
-        let is_possible = match self {
-            Strength::Percent(number) => (1..=100).contains(&number),
-            Strength::Late(number) => (1..=60_000).contains(&number),
-            Strength::Speed(number) => number > 0,
+        let same_unit = |known: Strength| known.with(0) == self.with(0);
+        let is_in_range = match self {
+            Strength::Percent(percent) => (1..=100).contains(&percent),
+            Strength::Late(milliseconds) => (1..=60_000).contains(&milliseconds),
+            Strength::Speed(speed) => speed > 0,
         };
-        is_possible && kind.strengths().is_some_and(|(least, _)| same(least))
+        is_in_range && kind.strengths().is_some_and(|(least, _)| same_unit(least))
     }
 }
 
 #[doc(hidden)] // former names
 pub use self::{ExitEffect as Ends, FaultScope as Struck};
 
-/// An option of a scheduled fault that changes how the fault is generated or what it needs.
+/// An option that some kinds of fault have in a schedule, for `FaultKind::has_option`. Only the
+/// options that change how a fault is generated, or what it needs, are listed here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FaultOption {

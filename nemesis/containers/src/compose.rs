@@ -1,4 +1,7 @@
-//! Asks Compose for its project as JSON. Compose reads its own file, so nothing here parses YAML.
+//! Calls Docker Compose, for a system that the user has described in Compose files.
+//!
+//! `compose config` merges the files, fills in their variables, and prints the resulting *project*
+//! as JSON. So nothing here parses YAML. Compose also builds and pulls the project's images.
 //!
 //! | module | holds |
 //! |---|---|
@@ -106,13 +109,15 @@ impl<'a> Compose<'a> {
         command
     }
 
+    /// Returns the command that prints the project.
     fn config(&self) -> Command {
         let mut command = self.command();
         command.args(["config", "--format", "json"]);
         command
     }
 
-    /// Refuses a variable of the command line that the files do not use.
+    /// Refuses a variable that the Compose files do not use, since it is probably misspelt. This
+    /// applies to the *undeclared* variables: those that only `--set` names.
     fn check_variables(&self, project: &Json) -> Result<(), String> {
         if self.request.undeclared.is_empty() {
             return Ok(());
@@ -125,16 +130,19 @@ impl<'a> Compose<'a> {
         };
 
         for name in &self.request.undeclared {
-            if !listed.contains_key(name) && !self.changes_project(name, project) {
+            if !listed.contains_key(name) && !self.may_have_effect(name, project) {
                 return Err(unknown_variable(name, &listed));
             }
         }
         Ok(())
     }
 
-    /// Returns whether the project differs without this variable. Compose's list lacks the
-    /// variables of other files, and those that a service only passes on.
-    fn changes_project(&self, name: &str, project: &Json) -> bool {
+    /// Returns whether a variable may be in use although Compose does not list it. The list lacks
+    /// the variables of other files, and those that a service only passes on to its container.
+    ///
+    /// So print the project again without the variable, and see whether it differs or fails. Names
+    /// that begin with `COMPOSE_` configure Compose itself, and always count as used.
+    fn may_have_effect(&self, name: &str, project: &Json) -> bool {
         let without = output_of(self.config().env_remove(name)).ok();
         let without = without.and_then(|it| serde_json::from_str::<Json>(&it).ok());
         name.starts_with("COMPOSE_") || without.as_ref() != Some(project)
@@ -172,7 +180,8 @@ fn unescape_dollars(value: &mut Json) {
     }
 }
 
-/// Keeps the message of each line of the form `time="…" level=warning msg="…"`.
+/// Reduces each line of the form `time="…" level=warning msg="…"` to its message, and drops a line
+/// that repeats the previous one.
 fn without_log_fields(text: &str) -> String {
     let message_of = |line: &str| {
         let (_, quoted) = line.split_once(" msg=")?;

@@ -43,7 +43,7 @@ use crate::tools::output_of;
 pub struct RunDisks {
     /// The run's folder.
     run: PathBuf,
-    /// The places of the shared overlays.
+    /// The paths at which the shared overlays are mounted.
     mounted: Vec<PathBuf>,
     /// The user's folders that the view will be mounted over.
     mount_points: Vec<MountPoint>,
@@ -97,7 +97,9 @@ impl RunDisks {
             mounted_at: Some(target),
         } = storage
         {
-            overlay::mount(lower, upper, &target.with_added_extension("work"), target)?;
+            // Linux needs a scratch folder for each overlay, its *work* folder.
+            let work = target.with_added_extension("work");
+            overlay::mount(lower, upper, &work, target)?;
             self.mounted.push(target.clone());
         }
         Ok(())
@@ -156,14 +158,17 @@ pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
         storage, target, ..
     } in &launch.mounts
     {
-        // The place is the path that receives the container's changes.
+        // `place` is the path that receives the container's changes. A tmpfs has none.
         let Some(place) = storage.place().filter(|place| !place.exists()) else {
             continue;
         };
+
+        // First create the folders above it.
         let parent = place.parent().unwrap_or(place);
         match storage {
-            // The file goes into the upper layer of the container's root. Its folders would hide
-            // the owners and permissions of the image's folders, so they must have the same.
+            // The file goes into the upper layer of the container's root. An overlay shows the
+            // owner and the permissions of a folder in its upper layer, so copy those from the
+            // image.
             Storage::InRoot { .. } => copy_parents(&launch.service.image.file(target), place)?,
             _ => fs::create_dir_all(parent)?,
         }
@@ -207,7 +212,8 @@ fn copy_parents(lower: &Path, upper: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Like Docker, gives a new volume the files, the owner and the permissions of the image's folder.
+/// Creates a folder as a copy of one of `seeds`, or empty if there is none. Like Docker, this gives
+/// a new volume the files, the owner and the permissions of the image's folder.
 fn create_folder(path: &Path, seeds: &[PathBuf]) -> io::Result<()> {
     let mut folders = seeds.iter().filter(|seed| seed.is_dir());
     // `seeds` has the initial content of the mount in each container that uses it. Copy the first

@@ -10,6 +10,10 @@
 //!   nodes/db/container/                  the files of the launcher, until the run ends
 //!   shared/                              folders that several nodes mount; they are no node's disk
 //! ```
+//!
+//! `RunLayout::new` plans all this from the Compose file, before anything is created. The module
+//! `storage` places the mounts, `names` decides which names each container can resolve, and
+//! `host_view` decides which files the tests see.
 
 mod host_view;
 mod names;
@@ -116,8 +120,8 @@ impl RunLayout {
         run: &Path,
         has_host_view: bool,
     ) -> Result<RunLayout, String> {
-        let join = |node| Member::new(stack, node);
-        let members: Vec<Member<'_>> = nodes.iter().map(join).collect();
+        let with_service = |node| Member::new(stack, node);
+        let members: Vec<Member<'_>> = nodes.iter().map(with_service).collect();
         let mut layout = RunLayout::default();
         if has_host_view {
             layout.host_view = Some(HostView::default());
@@ -130,11 +134,12 @@ impl RunLayout {
             };
 
             let earlier = members[..index].iter().enumerate();
-            let strangers = earlier.filter(|(_, other)| !names::can_connect(*member, **other));
+            let unreachable_nodes =
+                earlier.filter(|(_, other)| !names::can_connect(*member, **other));
             layout
                 .separated
-                .extend(strangers.map(|(other, _)| (other, index)));
-            layout.fix_addresses(index, service)?;
+                .extend(unreachable_nodes.map(|(other, _)| (other, index)));
+            layout.reserve_fixed_addresses(index, service)?;
             layout.publish(member.node, service)?;
 
             let mounts = layout.place_mounts(member.node, service, &members, run);
@@ -152,7 +157,13 @@ impl RunLayout {
         Ok(layout)
     }
 
-    fn fix_addresses(&mut self, index: usize, service: &ContainerService) -> Result<(), String> {
+    /// Records the addresses that the Compose file gives to the node at `index`. Fails if one of
+    /// them is taken.
+    fn reserve_fixed_addresses(
+        &mut self,
+        index: usize,
+        service: &ContainerService,
+    ) -> Result<(), String> {
         for address in service
             .network
             .attachments

@@ -1,4 +1,12 @@
-//! The steps that run a command: `run`, `expect` and `maintenance`.
+//! Parses and prints the steps of a script that run a command:
+//!
+//! | step | example | succeeds if |
+//! |---|---|---|
+//! | `run NODES -- COMMAND` | `run n1 -- redis-cli save` | the command exits with 0 |
+//! | `expect NODES 'PATTERN' -- COMMAND` | `expect n1 '^role:master$' -- redis-cli info` | its output matches, or with `--not` does not |
+//! | `maintenance NAME [NODES]` | `maintenance compact` | the manifest's command with this name succeeds |
+//!
+//! The step's own flags, such as `--within 5s`, come before the `--`. No shell reads the command.
 
 use std::fmt;
 use std::time::Duration;
@@ -44,6 +52,7 @@ pub struct Expectation {
     pub is_negated: bool,
 }
 
+// The words between the verb and `--`. `head` has those that are no flags.
 #[derive(Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
 struct CommandWords {
@@ -62,8 +71,8 @@ struct CommandWords {
 impl CommandStep {
     pub(crate) fn parse(verb: &str, words: &[&str]) -> Result<CommandStep, String> {
         let (words, command) = split_at_dashes(words);
-        // `run` and `expect` need a command after `--`, and `maintenance` takes none.
-        if command.is_empty() != (verb == "maintenance") {
+        let (has_command, needs_command) = (!command.is_empty(), verb != "maintenance");
+        if has_command != needs_command {
             return Err(describe_form(verb));
         }
         check_words(&command)?;
@@ -124,8 +133,8 @@ fn check_words(command: &[String]) -> Result<(), String> {
     let mut operator = command
         .iter()
         .find(|it| SHELL_OPERATORS.contains(&it.as_str()));
-    // Take `>` for a redirection only before a final file name. A Redis command can end in `>` or
-    // in `> >`, as `XREADGROUP` does, and neither is a redirection.
+    // `>` can be an argument, so take it for a redirection only before a final file name. Redis'
+    // `XREADGROUP` ends in one `>` for each stream, so `> >` is no redirection either.
     if let [.., word, file] = command
         && [">", ">>", "<"].contains(&word.as_str())
         && word != file
@@ -177,6 +186,7 @@ impl Expectation {
         })
     }
 
+    /// Returns the index of the first line that matches the pattern.
     pub fn position_in(&self, lines: &[&str]) -> Option<usize> {
         let pattern = Pattern::new(&self.pattern).ok()?;
         lines.iter().position(|line| pattern.is_match(line))
@@ -184,6 +194,8 @@ impl Expectation {
 
     /// Returns whether the pattern is in this output. `^` and `$` match at the ends of its lines.
     pub fn is_in(&self, output: &str) -> bool {
+        // `m` is the multi-line mode, and `R` lets `\r\n` end a line. The final line break is
+        // removed, or `^$` would match an empty line after it.
         let pattern = Pattern::new(&format!("(?mR){}", self.pattern));
         pattern.is_ok_and(|it| it.is_match(output.trim_end_matches(['\r', '\n'])))
     }
@@ -198,6 +210,7 @@ impl fmt::Display for CommandStep {
         write!(f, " {}", self.nodes)?;
 
         let expectation = self.expectation.as_ref();
+        // The pattern has no flag before it.
         write_option(f, "", &expectation.map(|it| &it.pattern))?;
         write_option(f, "--within", &self.within.map(Seconds))?;
         for (flag, is_set) in [

@@ -71,6 +71,7 @@ pub struct FaultOrder {
 }
 
 impl FaultOrder {
+    /// Returns the order for a scheduled fault, so that it can be written as a step of a script.
     pub(crate) fn of(fault: &ScheduledFault) -> FaultOrder {
         FaultOrder {
             kind: Some(fault.fault.to_string()),
@@ -92,9 +93,9 @@ impl FaultOrder {
         }
     }
 
-    /// Returns the fault, without its times and not yet validated. If there are `links`, a
-    /// partition cuts those.
-    pub fn to_fault(&self, links: &[NodePair], nodes: Node) -> Result<ScheduledFault, String> {
+    /// Returns the fault, without its times and not yet validated. `links` are the exact links for
+    /// a partition to cut. If the list is empty, `target` and `peer` say what the fault hits.
+    pub fn to_fault(&self, links: &[NodePair], node_count: Node) -> Result<ScheduledFault, String> {
         let kind = parse_kind(self.kind.as_deref().unwrap_or_default())?;
         let mut fault = ScheduledFault {
             shape: self.shape,
@@ -115,13 +116,20 @@ impl FaultOrder {
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
         if links.is_empty() {
-            self.aim(&mut fault, nodes)?;
+            self.set_targets(&mut fault, node_count)?;
         }
         Ok(fault)
     }
 
-    /// Sets the fault's targets from `target` and `peer`, and gives a partition its shape.
-    fn aim(&self, fault: &mut ScheduledFault, nodes: Node) -> Result<(), String> {
+    /// Sets the fault's targets from `target` and `peer`:
+    ///
+    /// | order | hits |
+    /// |---|---|
+    /// | `kill n1,n2` | these nodes |
+    /// | `partition n1,n2` | the links between these nodes and all others, with the shape that fits |
+    /// | `partition n1 n2` | only the links between the two ends |
+    /// | `lost-answers app db` | the connections from the service `app` to `db` |
+    fn set_targets(&self, fault: &mut ScheduledFault, node_count: Node) -> Result<(), String> {
         let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
         match &self.peer {
             None => fault.targets = parse_targets(target)?,
@@ -149,14 +157,14 @@ impl FaultOrder {
 
         if kind == FaultKind::Partition && fault.shape.is_none() {
             if fault.targets == Targets::All
-                || fault.targets == Targets::Nodes((1..=nodes).collect())
+                || fault.targets == Targets::Nodes((1..=node_count).collect())
             {
                 return Err(format!(
                     "a partition of {target} leaves no node on the other side; `client-cut` cuts nodes \
                      off from their clients"
                 ));
             }
-            fault.shape = shape_with_side(&fault.targets, nodes);
+            fault.shape = shape_with_side(&fault.targets, node_count);
         }
         Ok(())
     }
@@ -214,12 +222,12 @@ fn links_between(one_end: &str, other_end: &str) -> Result<Vec<NodePair>, String
 }
 
 /// Returns the shape of a partition that has `side` on one side.
-fn shape_with_side(side: &Targets, nodes: Node) -> Option<Shape> {
+fn shape_with_side(side: &Targets, node_count: Node) -> Option<Shape> {
     match side {
         Targets::Role(Role::Leader) | Targets::LeaderOf(_) => Some(Shape::IsolateLeader),
         Targets::Role(Role::Coordinator) => Some(Shape::IsolateCoordinator),
         Targets::Nodes(side) if side.len() == 1 => Some(Shape::IsolateOne),
-        Targets::Nodes(side) if 2 * side.len() == usize::from(nodes) => Some(Shape::Halves),
+        Targets::Nodes(side) if 2 * side.len() == usize::from(node_count) => Some(Shape::Halves),
         Targets::Nodes(_) => Some(Shape::MajorityMinority),
         _ => None,
     }

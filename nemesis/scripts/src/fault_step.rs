@@ -76,7 +76,8 @@ impl FaultStep {
     pub(crate) fn parse(words: &[&str]) -> Result<FaultStep, String> {
         let step: FaultStep = parse_flags(words)?;
         parse_kind(step.order.kind.as_deref().unwrap_or_default())?;
-        if step.may_be_skipped() && (!step.order.is_optional || step.at.is_some()) {
+        let allows_skipping = step.order.is_optional && step.at.is_none();
+        if step.may_be_skipped() && !allows_skipping {
             return Err(
                 "expected --within only with --after, or with --optional and no --at".into(),
             );
@@ -101,7 +102,7 @@ impl FaultStep {
                 ordinal: Some(place.ordinal),
             }),
             lag: crash.map(|place| place.lag).filter(|lag| !lag.is_zero()),
-            links: fault.links.iter().map(link_word).collect(),
+            links: fault.links.iter().map(format_link).collect(),
         }
     }
 
@@ -207,9 +208,9 @@ impl fmt::Display for FaultStep {
         write_option(f, "--lag", &self.lag.map(Seconds))?;
 
         // The options for the fault's timing.
-        write_option(f, "--after", &self.after.map(trigger_word))?;
+        write_option(f, "--after", &self.after.map(format_trigger))?;
         write_option(f, "--file", &order.file)?;
-        write_option(f, "--since", &self.since.as_ref().map(precursor_word))?;
+        write_option(f, "--since", &self.since.as_ref().map(format_precursor))?;
         write_option(f, "--within", &self.within.map(Seconds))?;
         write_option(f, "--sync", &self.sync)?;
         write_option(f, "--for", &order.lasts.map(Seconds))?;
@@ -240,7 +241,8 @@ fn parse_trigger(word: &str) -> Result<TriggerEvent, String> {
     serde_json::from_value(event).map_err(|why| format!("{why}, as in write:3 or 'log:elected'"))
 }
 
-fn trigger_word(event: TriggerEvent) -> String {
+/// Formats a trigger point so that `parse_trigger` reads it back.
+fn format_trigger(event: TriggerEvent) -> String {
     let event = json!(event);
     match event.as_object().and_then(|fields| fields.iter().next()) {
         Some((name, Value::String(text))) => format!("{name}:{text}"),
@@ -259,11 +261,11 @@ fn parse_precursor(word: &str) -> Result<Precursor, String> {
     })
 }
 
-fn precursor_word(precursor: &Precursor) -> String {
+fn format_precursor(precursor: &Precursor) -> String {
     format!("{}:{}", precursor.call, precursor.file)
 }
 
-fn link_word(NodePair(one, other): &NodePair) -> String {
+fn format_link(NodePair(one, other): &NodePair) -> String {
     format!("{},{}", node_name(*one), node_name(*other))
 }
 

@@ -47,6 +47,8 @@ pub(crate) struct HeldPart<'a> {
 }
 
 impl FaultFilter {
+    /// Parses `[KIND] TARGETS`, or nothing. A single word is stored as a target, even `partition`,
+    /// because it may be a name. `find_healed` takes it for a kind if it names no nodes.
     pub(crate) fn parse(words: &[&str]) -> Result<FaultFilter, String> {
         let kind = match words {
             [] | [_] => None,
@@ -97,7 +99,8 @@ impl FaultFilter {
     ) -> Result<Vec<usize>, String> {
         // 1. Take the faults whose words are all in the filter.
         let mut healed = Vec::from_iter(held.iter().filter(|it| self.selects(it.step)));
-        let unmatched_words = self.words_beyond(&Vec::from_iter(healed.iter().map(|it| it.step)));
+        let unmatched_words =
+            self.words_not_used_by(&Vec::from_iter(healed.iter().map(|it| it.step)));
         let listed_nodes = Vec::from_iter(
             self.words()
                 .flat_map(|word| names.nodes(word).unwrap_or_default()),
@@ -142,7 +145,7 @@ impl FaultFilter {
     }
 
     /// Returns the filter's words with which none of these faults was started.
-    fn words_beyond(&self, faults: &[&FaultStep]) -> Vec<&str> {
+    fn words_not_used_by(&self, faults: &[&FaultStep]) -> Vec<&str> {
         let known = Vec::from_iter(faults.iter().flat_map(|it| it.target().split(',')));
         self.words().filter(|it| !known.contains(it)).collect()
     }
@@ -200,11 +203,12 @@ impl StartStep {
                 .filter(|it| ENDING_KINDS.contains(&it.step.kind())),
         );
 
-        // Match by the fault's target word first: after `kill leader`, no node has that role.
-        let named = kills
+        // 1. Find the nodes that the step means. Match by the fault's target word first, because
+        //    after `kill leader`, no node has that role.
+        let kills_with_word = kills
             .iter()
             .filter(|it| self.nodes == "all" || it.step.target() == self.nodes);
-        let mut nodes = Vec::from_iter(named.flat_map(|it| it.nodes.clone()));
+        let mut nodes = Vec::from_iter(kills_with_word.flat_map(|it| it.nodes.clone()));
         if self.nodes == "all" {
             nodes.extend(unstarted);
         }
@@ -218,6 +222,8 @@ impl StartStep {
             nodes = names.nodes(&self.nodes)?;
         }
 
+        // 2. Find the fault of each node. A fault ends as a whole, so the step must start all its
+        //    nodes.
         let mut found = Vec::new();
         for node in &nodes {
             match kills.iter().find(|it| it.nodes.contains(node)) {
@@ -299,10 +305,12 @@ fn may_end_in_parts(steps: &[Step], position: usize) -> bool {
             held.extract_if(.., |(_, it)| filter.selects(it))
                 .map(|(_, it)| it),
         );
-        let mut unmatched_words = filter.words_beyond(&ended).into_iter();
+        let mut unmatched_words = filter.words_not_used_by(&ended).into_iter();
         // A word that matches no fault's target, and is neither `all` nor a kind, must stand for
         // nodes. They are not known yet, so they may be some of this fault's nodes.
         let goes_by_nodes = unmatched_words.any(|word| word != "all" && parse_kind(word).is_err());
+        // If the fault outlasts this step, the step may still end a part of it: by its nodes, or by
+        // one of its words, as `heal a` does after `kill a,b`.
         let still_held = held.iter().find(|(index, _)| *index == position);
         if still_held.is_some_and(|(_, fault)| goes_by_nodes || filter.shares_word_with(fault)) {
             return true;

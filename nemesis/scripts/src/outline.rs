@@ -52,17 +52,19 @@ pub struct Outline {
     pub leaders: Vec<(usize, Node)>,
     /// The nodes that must have clients.
     pub asked_nodes: Vec<(usize, Node)>,
-    /// The faults under which all other nodes must serve.
+    /// The faults under which a step `await survivors` expects all other nodes to serve.
     pub survived: Vec<(usize, ScheduledFault)>,
     /// The commands and the starts, once for each of their nodes.
     pub commands: Vec<(usize, (Node, CommandStep))>,
     pub starts: Vec<(usize, (Node, StartStep))>,
     /// The nodes whose logs must be followed.
     pub logs: Vec<(usize, Node)>,
-    /// The largest number of nodes that are away during a wait that is not optional.
+    /// The largest number of nodes that are away during a wait that is not optional. `shrink` tries
+    /// a smaller cluster only if that would still have a majority in each wait.
     pub most_away_in_a_wait: usize,
 }
 
+/// A mistake in a script, with the position of its step.
 #[derive(Debug)]
 pub struct WrongStep {
     pub position: usize,
@@ -75,11 +77,14 @@ struct DryRun<'a> {
     node_count: Node,
     /// True if every fault has `--at`. Their real times then show how they overlap, and are kept.
     has_only_timed_faults: bool,
+    /// False between the steps `load off` and `load on`, which pause the clients.
     is_load_on: bool,
+    /// The nodes behind each name that is bound so far.
     names: RoundNames,
     /// The node that is assumed to lead. Any fault, heal, start or command may change the leader,
     /// and clears this.
     leader: Option<Node>,
+    /// The held faults that are not healed yet. Each has its `index` in `outline.faults`.
     held: Vec<HeldPart<'a>>,
     /// The nodes that the script lists as `down`, and that no `start` step has started yet.
     unstarted: Vec<Node>,
@@ -126,8 +131,8 @@ impl<'a> DryRun<'a> {
         let roles = self.names.implied_by(&self.steps[position]);
         roles
             .iter()
-            .try_for_each(|role| self.name(position, role))?;
-        self.take(position)?;
+            .try_for_each(|role| self.bind_name(position, role))?;
+        self.take_step(position)?;
         self.names.forget(&roles);
 
         if self.steps[position].is_action() {
@@ -136,9 +141,9 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    fn take(&mut self, position: usize) -> Result<(), String> {
+    fn take_step(&mut self, position: usize) -> Result<(), String> {
         match &self.steps[position] {
-            Step::Name(naming) => self.name(position, naming),
+            Step::Name(naming) => self.bind_name(position, naming),
             Step::Fault(step) => self.start_fault(position, step),
             Step::Heal(filter) => {
                 let healed = filter.find_healed(&self.held, &self.names)?;
@@ -153,10 +158,8 @@ impl<'a> DryRun<'a> {
             Step::Contention(_) => self.require_load(),
             Step::Sleep(_) => Ok(()),
             // `sleep 20% of old` and `hold 2s` measure their time by an earlier fault.
-            Step::SleepShare(_, filter) => self.find_latest(position, filter).map(drop),
-            Step::Hold(_) => self
-                .find_latest(position, &FaultFilter::default())
-                .map(drop),
+            Step::SleepShare(_, filter) => self.require_earlier_fault(position, filter),
+            Step::Hold(_) => self.require_earlier_fault(position, &FaultFilter::default()),
         }
     }
 
@@ -178,7 +181,7 @@ impl<'a> DryRun<'a> {
     }
 
     /// Takes a step such as `old = leader`: chooses nodes, and binds the name to them.
-    fn name(&mut self, position: usize, naming: &Naming) -> Result<(), String> {
+    fn bind_name(&mut self, position: usize, naming: &Naming) -> Result<(), String> {
         let nodes = self.names.candidates(naming, &self.away())?;
 
         let mut leader = None;
@@ -214,6 +217,7 @@ impl<'a> DryRun<'a> {
         self.names.bind(&naming.name, nodes)
     }
 
+    /// Checks that a step's fault can begin, and adds it to the outline.
     fn start_fault(&mut self, position: usize, step: &'a FaultStep) -> Result<(), String> {
         let mut fault = self.names.fault(step)?;
         let is_timed = step.at.is_some();
@@ -271,6 +275,7 @@ impl<'a> DryRun<'a> {
         }
     }
 
+    /// Heals the held faults with these indices in `outline.faults`, at the step at `position`.
     fn end_faults(&mut self, position: usize, indices: &[usize]) {
         for held in self.held.extract_if(.., |it| indices.contains(&it.index)) {
             let (_, fault) = &mut self.outline.faults[held.index];
@@ -286,6 +291,8 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
+    /// Takes a `start` step. Each of its nodes is down under a held fault, which the step ends, or
+    /// has never run.
     fn start_nodes(&mut self, position: usize, step: &StartStep) -> Result<(), String> {
         for (node, fault) in step.find_nodes(&self.held, &self.unstarted, &self.names)? {
             let mut start = self.names.start_of(node, step)?;
@@ -347,40 +354,54 @@ impl<'a> DryRun<'a> {
             );
         }
         if wait.condition == Condition::Effect {
-            self.find_latest(position, &FaultFilter::default())?;
-            let (_, mut latest) = self.outline.faults[self.outline.faults.len() - 1].clone();
-            // `--escalate` starts the fault again with another strength, which must be valid too.
-            latest.strength = wait.escalate.or(latest.strength);
-            latest.checked(self.node_count.into())?;
+            self.check_await_effect(position, wait)?;
         }
         if wait.condition == Condition::Survivors {
-            // `await survivors` checks the contract's promise for one fault, so no other may
-            // interfere.
-            let has_timed = self.steps[..position].iter().any(Step::is_timed);
-            // This fails if any node has not been started yet.
-            self.require_started(&self.unstarted)?;
-            let ([HeldPart { index, step, .. }], false) = (&self.held[..], has_timed) else {
-                return Err("expected exactly one fault in place, and none with --at".to_owned());
-            };
-            if step.may_be_skipped() {
-                return Err(MAY_BE_SKIPPED.to_owned());
-            }
-            let (_, fault) = self.outline.faults[*index].clone();
-            self.outline.survived.push((position, fault));
+            self.check_await_survivors(position)?;
         }
         Ok(())
     }
 
-    /// Returns the latest fault before `position` that `filter` selects. It must be certain to have
-    /// begun.
-    fn find_latest(&self, position: usize, filter: &FaultFilter) -> Result<&FaultStep, String> {
+    /// Checks a step `await effect`, which waits until the latest fault has had an effect.
+    fn check_await_effect(&self, position: usize, wait: &Wait) -> Result<(), String> {
+        self.require_earlier_fault(position, &FaultFilter::default())?;
+        let (_, mut latest) = self.outline.faults[self.outline.faults.len() - 1].clone();
+        // `--escalate` starts the fault again with another strength, which must be valid too.
+        latest.strength = wait.escalate.or(latest.strength);
+        latest.checked(self.node_count.into())?;
+        Ok(())
+    }
+
+    /// Checks a step `await survivors`, and records its fault. The step tests the contract's
+    /// promise for one fault. So no other fault may interfere, and all nodes must have been
+    /// started.
+    fn check_await_survivors(&mut self, position: usize) -> Result<(), String> {
+        let has_timed = self.steps[..position].iter().any(Step::is_timed);
+        // This fails unless the list is empty.
+        self.require_started(&self.unstarted)?;
+        let ([HeldPart { index, step, .. }], false) = (&self.held[..], has_timed) else {
+            return Err("expected exactly one fault in place, and none with --at".to_owned());
+        };
+        if step.may_be_skipped() {
+            return Err(MAY_BE_SKIPPED.to_owned());
+        }
+        let (_, fault) = self.outline.faults[*index].clone();
+        self.outline.survived.push((position, fault));
+        Ok(())
+    }
+
+    /// Fails unless `filter` selects a fault before `position`, and the latest such fault is
+    /// certain to have begun. The default filter selects any fault.
+    fn require_earlier_fault(&self, position: usize, filter: &FaultFilter) -> Result<(), String> {
         let mut earlier = self.steps[..position].iter().filter_map(Step::fault);
         let latest = earlier.rfind(|step| filter.selects(step));
         if latest.is_some_and(FaultStep::may_be_skipped) {
             return Err(MAY_BE_SKIPPED.to_owned());
         }
-        let begun = latest.filter(|step| step.at.is_none());
-        begun.ok_or_else(|| "expected its fault in an earlier step, without --at".to_owned())
+        match latest {
+            Some(step) if step.at.is_none() => Ok(()),
+            _ => Err("expected its fault in an earlier step, without --at".to_owned()),
+        }
     }
 
     /// Counts the nodes that are away during a wait that the round cannot do without.

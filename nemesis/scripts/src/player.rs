@@ -11,12 +11,11 @@
 //!
 //! A step does what it says, or it *misses*, and its round does not count as a test of the
 //! scenario. No other node replaces a target. A `Miss` says why a step missed. Its usual variant,
-//! `Miss::Goal`, holds any reason as text. The module `crate::absence` derives the unreachable
-//! nodes from processes and links.
+//! `Miss::Goal`, holds any reason as text. A node is *away* while it is down, paused or cut off.
 //!
 //! | module | holds |
 //! |---|---|
-//! | `faults` | starts and heals faults, and tracks the absent nodes |
+//! | `faults` | starts and heals faults, and tracks the nodes that are away |
 //! | `waits` | `await` |
 //! | `operator` | `run`, `expect`, `maintenance` and `start` |
 //! | `stage` | the interface to a cluster that these modules need |
@@ -69,6 +68,7 @@ struct Round<'a, S: Stage> {
     stage: &'a mut S,
     steps: &'a [Step],
     order: &'a NodeOrder,
+    /// The nodes to which names such as `old` are bound.
     names: RoundNames,
     faults: Vec<StartedFault<'a>>,
     /// The faults that were skipped, as `--within` with `--optional` allows. A later `heal` may
@@ -83,6 +83,7 @@ struct Round<'a, S: Stage> {
     former_leader: Option<Node>,
     /// The last leader that a step has found so far.
     leader: Option<Node>,
+    /// A guard that holds the clients back, from `load off` until it is dropped.
     load_pause: Option<S::LoadPause>,
     /// A failed `expect`. It is a violation only if all earlier steps turn out to have done what
     /// they say.
@@ -117,16 +118,16 @@ pub async fn play(
         load_pause: None,
         unmet: None,
     };
+
     let steps_result = round.take_steps().await;
     let mut background_result = Ok(());
     // After a failed `expect`, check the background commands before the heal can affect them.
     if round.unmet.is_some() {
         background_result = round.end_background().await;
     }
-    round
-        .stage
-        .note_end_of_steps(steps_result.is_ok() && round.unmet.is_none())
-        .await;
+    let went_as_written = steps_result.is_ok() && round.unmet.is_none();
+    round.stage.note_end_of_steps(went_as_written).await;
+
     // However the steps ended, resume the load and heal every fault.
     round.load_pause = None;
 
@@ -135,6 +136,7 @@ pub async fn play(
     background_result = background_result.and(round.end_background().await);
     let result = steps_result.and(background_result);
 
+    // Case 1. `require_effects` fails if a fault has had no effect.
     if let Some(unmet) = round.unmet.take()
         && result.is_ok()
         && round.require_effects().is_ok()
@@ -143,6 +145,7 @@ pub async fn play(
         return Ok(());
     }
 
+    // Cases 2 to 5.
     match result.and(heal_result) {
         Err(missed) if missed.miss == Miss::NoTime => Err(missed),
         result => round.require_effects().and(result),
@@ -181,6 +184,7 @@ fn miss_may_be_violation(step: &Step) -> bool {
 }
 
 impl<'a, S: Stage> Round<'a, S> {
+    /// Takes the steps in order, until one misses or a problem is found.
     async fn take_steps(&mut self) -> Result<(), MissedStep> {
         // A *timed* fault starts in the background, at its `--at`. The nemesis gives a late one up
         // when the next is due, so it must know them all. Consecutive timed faults therefore form
@@ -231,12 +235,13 @@ impl<'a, S: Stage> Round<'a, S> {
             self.note_former_leader(position).await;
         }
 
-        self.take(position, group).await?;
+        self.perform(position, group).await?;
         self.names.forget(&roles);
         Ok(())
     }
 
-    async fn take(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
+    /// Carries out one step, or starts a group of timed faults.
+    async fn perform(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
         match &group[0] {
             Step::Name(naming) => self.name(naming).await?,
             Step::Fault(step) if step.at.is_some() => self.start_timed(position, group)?,
@@ -314,22 +319,24 @@ impl<'a, S: Stage> Round<'a, S> {
     /// Asks once for the leader, on which a choice among these `nodes` depends.
     async fn find_leader_for(&self, naming: &Naming, nodes: &[Node]) -> Result<Node, &'static str> {
         // `follower except old` must still find the leader if that is `old`.
-        let mut asked = nodes.to_vec();
-        if naming.choice != NodeChoice::Leader {
-            asked = self.present_peers_of(nodes[0]);
-        }
+        let wants_followers = naming.choice != NodeChoice::Leader;
+        let asked = if wants_followers {
+            self.present_peers_of(nodes[0])
+        } else {
+            nodes.to_vec()
+        };
         let leader = self
             .stage
             .leader_among(&asked)
             .await
             .ok_or("no node reported that it leads")?;
-        if naming.choice != NodeChoice::Leader && nodes == [leader] {
+        if wants_followers && nodes == [leader] {
             return Err("no follower is left");
         }
         Ok(leader)
     }
 
-    /// Returns the nodes of this node's service that are not down, paused or cut off.
+    /// Returns the nodes of this node's service that are not away.
     fn present_peers_of(&self, node: Node) -> Vec<Node> {
         let away = self.away();
         let mut peers = self.names.peers_of(node);

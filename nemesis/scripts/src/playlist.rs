@@ -3,7 +3,7 @@
 //!
 //! A round *counts* if each step did what it says. A step *misses* if it did not: an `await` has
 //! timed out, a command has failed, or a fault has had no effect. Such a round has not tested what
-//! the script is for, so it is usually repeated.
+//! the script is for, so it is usually repeated. In an optional script, every round counts.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::Step;
 
 /// A script is given up after this number of rounds that did not count, plus two for each that did.
 /// If two rounds of three count, that happens in fewer than one of 100 runs.
-const MISSES_MAX: u32 = 5;
+const MISSES_TO_GIVE_UP: u32 = 5;
 
 /// A named list of steps, and the rules for playing it.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,13 +24,15 @@ pub struct Script {
     pub name: String,
     /// The number of rounds that must count.
     pub rounds: u32,
-    /// True if a round that does not count is not repeated, and does not affect the verdict.
+    /// True if a round with a miss counts anyway: it is not repeated, and the miss does not affect
+    /// the verdict.
     pub is_optional: bool,
-    /// True if the clients send nothing after a round. Some job queues look for abandoned jobs only
-    /// when a new job arrives, so a further request could hide the loss of the last jobs.
+    /// True if the clients send nothing after a round, not even to see that the system has
+    /// recovered. Some job queues look for abandoned jobs only when a new job arrives, so a further
+    /// request could hide the loss of the last jobs.
     pub is_quiet: bool,
-    /// True if a seed chose the script's nodes, and not a person who means exactly these. Elections
-    /// end differently in a replay, so it may then hit the nodes with the same roles instead.
+    /// True if a seed chose the script's nodes, and not a person who means exactly these. A replay
+    /// may elect another leader. It may then swap such nodes for those that have the same roles.
     pub has_drawn_nodes: bool,
     /// True if each round is a separate run, on new nodes.
     pub is_fresh: bool,
@@ -39,6 +41,7 @@ pub struct Script {
     pub steps: Vec<Step>,
 }
 
+/// The scripts of a run, in the order in which they are played.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Playlist {
     pub scripts: Vec<Script>,
@@ -58,7 +61,9 @@ pub struct RoundRate {
 /// Counts the rounds of one script in one pass.
 #[derive(Default)]
 pub struct RoundCount {
+    /// The number of rounds that have counted.
     counted: u32,
+    /// The number of rounds that have not.
     misses: u32,
 }
 
@@ -170,12 +175,12 @@ impl RoundCount {
     }
 
     pub fn has_given_up(&self) -> bool {
-        self.misses >= MISSES_MAX + 2 * self.counted
+        self.misses >= MISSES_TO_GIVE_UP + 2 * self.counted
     }
 
-    /// Adds a round. `is_met` is true if none of its steps missed.
-    pub fn add(&mut self, script: &Script, is_met: bool) {
-        if is_met || script.is_optional {
+    /// Adds a round that was played.
+    pub fn add(&mut self, script: &Script, has_no_miss: bool) {
+        if has_no_miss || script.is_optional {
             self.counted += 1;
         } else {
             self.misses += 1;

@@ -11,7 +11,11 @@
 //! | `split_at_heals` | a given schedule with `paced = true` | wherever no fault is in place |
 //! | `split_evenly` | other faults, such as random ones | at a heal, or after a few seconds |
 //!
-//! With the last two, each part waits until the system works again, whatever its written time.
+//! After `split_at_heals` and `split_evenly`, each part begins once the system works again,
+//! whatever its written time.
+//!
+//! The file also has `minority_down`, the script for a schedule's final fault, and `with_roles`,
+//! which adapts the script of an earlier run to a cluster with another leader.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -28,9 +32,9 @@ use crate::{Script, Step};
 /// services do.
 const PART_TIME: Duration = Duration::from_secs(4);
 
-/// The gap that separates two scripts in a recorded schedule. The steps of one script follow each
-/// other sooner.
-const STEP_GAP_MAX: Duration = Duration::from_millis(50);
+/// The shortest time without a fault that separates two scripts in a recorded schedule. Within one
+/// script, the next step follows sooner.
+const SCRIPT_GAP_MIN: Duration = Duration::from_millis(50);
 
 /// Returns a script with these faults, for a round that begins at `from` in their schedule.
 pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
@@ -40,6 +44,7 @@ pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
         step.at = Some(fault.at - from);
         steps.push(step.into());
     }
+    // `drawn` marks the script's nodes as chosen by a seed. `RANDOM` is the name of its scenario.
     Script::drawn(RANDOM, steps)
 }
 
@@ -57,7 +62,7 @@ pub fn minority_down(last: &LastFault) -> Script {
 
 /// Divides a schedule that an earlier run has recorded into the scripts that it was recorded from.
 pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
-    split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
+    split(faults, |fault, part| part.end + SCRIPT_GAP_MIN <= fault.at)
 }
 
 /// Divides a schedule wherever no fault is in place for `gap`. The schedule stays whole if any
@@ -72,13 +77,17 @@ pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usiz
     })
 }
 
-/// Divides a schedule into short parts. If the load is the user's own tests, `tests_time` is the
-/// time of one execution. Each part lasts at least that long, so that faults take a fair share of
-/// the run.
+/// Divides a schedule into short parts. A part ends once all its faults are healed, or after
+/// `PART_TIME`.
+///
+/// But each part lasts at least `tests_time`. If the load is the user's own tests, this is the time
+/// of one execution of them. They also run between rounds, so with shorter parts most of the run
+/// would have no faults.
 pub fn split_evenly(faults: &[ScheduledFault], tests_time: Duration) -> Vec<Range<usize>> {
     split(faults, |fault, part| {
         let span = fault.at - part.start;
-        // Do not cut before a disk fault: a power loss can be meant to meet a disk error.
+        // Do not force a cut before a disk fault, because it may be meant to overlap the previous
+        // one: a power loss may be planned during a disk error.
         let is_long = span >= PART_TIME && !fault.fault.is_on_disks();
         // Never cut before a fault with a trigger point. The previous fault may bring that point
         // about, for example with the file calls of a restart.
@@ -88,8 +97,8 @@ pub fn split_evenly(faults: &[ScheduledFault], tests_time: Duration) -> Vec<Rang
     })
 }
 
-/// Divides faults into ranges of indices. `begins_part` decides for each fault, given the time span
-/// of the current part.
+/// Divides faults into ranges of indices. `begins_part` decides whether a fault begins a new part.
+/// It also gets the time span of the current part, from its first fault to its last heal.
 fn split(
     faults: &[ScheduledFault],
     begins_part: impl Fn(&ScheduledFault, Range<Duration>) -> bool,
@@ -124,6 +133,7 @@ fn split(
 /// do. Only the kinds of fault that the built-in scenarios need (`SCRIPTED_KINDS`) may change their
 /// nodes.
 pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Script> {
+    // A step is tied to its nodes if it lists links, or waits at a certain node.
     let can_change_nodes = |step: &Step| match step {
         Step::Fault(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),
         Step::Await(wait) => wait.at.is_none(),
@@ -134,6 +144,7 @@ pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Scr
     if nodes.is_empty() || !script.steps.iter().all(can_change_nodes) {
         return None;
     }
+    // Name the leader first, even if no step mentions it, so that no follower can be the leader.
     nodes.retain(|node| *node != leader);
     nodes.insert(0, leader);
 

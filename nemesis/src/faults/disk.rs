@@ -1,10 +1,15 @@
 //! Defines the faults on the syncs, writes and files of nodes.
 //!
-//! The strings of a definition are texts for users, as in `tribunal list faults`. `ends` says
-//! whether the fault makes the node's process exit. `takes_nodes_away` is true if the rest of the
-//! cluster must do without the targets. `calls` returns the kind of file call that the harness must
-//! intercept. `KindOptions::read` validates the options of a scheduled fault, and writes their
-//! defaults back, so that a saved schedule shows them.
+//! Each fault has a `FaultDef`, with defaults from `BASE`. Its strings are texts for users, as in
+//! `tribunal list faults`. Of the other fields:
+//!
+//! - `ends` says whether the fault makes the node's process exit.
+//! - `takes_nodes_away` is true if the rest of the cluster must do without the targets.
+//! - `calls` returns the kind of file call that the harness must intercept.
+//!
+//! A fault with options also has a `KindOptions`. `read` validates the options as they are
+//! `written` in a schedule, and writes their defaults back, so that a saved schedule shows them.
+//! `draw` chooses them for a random schedule.
 
 use super::*;
 use crate::vocabulary::{DiskCall, DiskError};
@@ -143,9 +148,9 @@ impl KindOptions for PowerLossOptions {
     }
 
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, _options: &ScheduleOptions) {
-        const SYNCS_LOG: u64 = 5;
-        // The upper bound is a random power of two, which favours early syncs.
-        let most = 1 << rng.below(SYNCS_LOG);
+        const POWERS_OF_TWO: u64 = 5;
+        // The upper bound is 1, 2, 4, 8 or 16 at random, which favours early syncs.
+        let most = 1 << rng.below(POWERS_OF_TWO);
         fault.sync = Some(rng.between(1, most));
     }
 }

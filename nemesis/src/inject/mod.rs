@@ -42,12 +42,16 @@ pub(crate) use processes::{EndNodes, RestartInfo};
 
 pub(crate) type NodeDisks = Vec<(Node, Arc<FaultyDisk>)>;
 
-/// The result of a fault. `Ok` says whether the heal was verified; `Err` says why the fault was
-/// skipped before it began.
+/// The result of a fault:
+///
+/// - `Ok(true)`: the fault is over, and its heal was verified.
+/// - `Ok(false)`: the fault is over, but it may not be healed.
+/// - `Err(why)`: the fault was skipped before it began.
 pub(crate) type HealResult = Result<bool, String>;
 
 /// A fault in progress, with its plan and the report that it builds up.
 pub(crate) struct Injection<'a> {
+    /// The state that all faults share, with the cluster and the claims on its nodes.
     pub core: &'a NemesisCore,
     pub plan: FaultPlan,
     pub report: FaultReport,
@@ -56,8 +60,9 @@ pub(crate) struct Injection<'a> {
     pub heal_at: Instant,
     /// A description of the trigger point that the fault has waited for, if any.
     pub moment: Option<String>,
-    /// The client requests that continue after the heal. Most read back the last write that was
-    /// acknowledged before a crash, to check that it has survived.
+    /// The client requests that the fault has started, and that the nemesis awaits after the heal.
+    /// Most read back the last write that was acknowledged before a crash, to check that it has
+    /// survived. A power loss may also leave a blocked write here.
     pub reads: Vec<tokio::task::JoinHandle<()>>,
 }
 
@@ -156,7 +161,8 @@ impl<'a> Injection<'a> {
         Ok((claimed, disks))
     }
 
-    /// Reports the fault as skipped, and releases its nodes.
+    /// Reports the fault as skipped, and releases its nodes. A skipped fault is still announced
+    /// with both its `Edge`s, its beginning and its end.
     pub fn skip(&mut self, reason: impl AsRef<str>) {
         self.report.outcome = Outcome::Skipped;
         self.because(reason);
@@ -176,8 +182,8 @@ impl<'a> Injection<'a> {
         self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
-        // A scenario or a user's test may be waiting until this fault is in place. Update the
-        // handle that it watches.
+        // A scenario or a user's test may have ordered this fault, and be waiting until it is in
+        // place. Tell it that the installation begins.
         held::note_begin();
         self.core.announce(&self.report, Edge::Begin);
     }
@@ -217,10 +223,11 @@ impl<'a> Injection<'a> {
         let has_trigger_point = self.plan.after.is_some_and(TriggerEvent::is_moment);
         // A partition cuts its target off only if it divides the nodes into two sides. A bridge, a
         // ring or a list of links does not.
+        let is_cut_complete = self.report.shape.is_none_or(Shape::has_sides);
         if let [name] = &self.report.targets[..]
             && let Some(node) = parse_node(name)
             && self.report.fault.info().takes_nodes_away
-            && self.report.shape.is_none_or(Shape::has_sides)
+            && is_cut_complete
             && !has_trigger_point
         {
             let ended = Instant::now();
@@ -265,7 +272,8 @@ impl<'a> Injection<'a> {
         self.report.times.healed_ns = healed.then(|| self.core.now_ns());
     }
 
-    /// Returns a seed for the random choices that the fault makes while it runs.
+    /// Returns a seed for the random choices that the fault makes while it runs. The seed depends
+    /// only on the nemesis's seed and the fault's planned time.
     pub fn seed(&self) -> u64 {
         self.core.lock().seed ^ self.plan.at.as_nanos() as u64
     }

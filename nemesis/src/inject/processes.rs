@@ -1,8 +1,26 @@
 //! Ends, pauses and restarts nodes, for the faults in `faults/injection/`.
 //!
-//! A fault *claims* its nodes: it reserves them until its heal, so that no other fault on processes
-//! hits them. `Injection` is a fault in progress. Its methods `say`, `fact` and `because` add text,
-//! data and problems to the fault's report.
+//! `Injection` is a fault in progress. Its methods `say`, `fact` and `because` add text, data and
+//! problems to the fault's report. The first half of the file has its steps for three sorts of
+//! fault:
+//!
+//! | the fault | installs with | heals with |
+//! |---|---|---|
+//! | ends nodes, as `kill` does | `kill`, `kill_main` or `terminate` | `restart` |
+//! | pauses nodes | `pause` | `resume` |
+//! | may make nodes exit, as `disk-error` does | `may_end` | `restart_ended` |
+//!
+//! `end_and_restart` runs a whole fault of the first sort. The second half of the file has the
+//! methods of `NemesisCore`, which all faults share. They restart a node and wait for it.
+//!
+//! Faults overlap, so they keep these records in the shared state, `core.lock()`:
+//!
+//! - `claims`: a fault *claims* its nodes until its heal, so that no other fault on processes hits
+//!   them.
+//! - `killed`: the nodes that a fault has ended or may end, and that are not ready again. The final
+//!   heal of the run restarts them.
+//! - `open`: the faults that have begun and not ended.
+//! - `answering`: the open faults that are healed, and only wait for their nodes to respond.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -50,35 +68,36 @@ impl Injection<'_> {
     ) -> HealResult {
         let nodes = self.claim(nodes)?;
         let is_rolling = self.plan.targets.is_rolling();
-        let together = if is_rolling { 1 } else { nodes.len() };
-        if together < nodes.len() {
+        let batch_size = if is_rolling { 1 } else { nodes.len() };
+        if batch_size < nodes.len() {
             self.fact(crate::report::ROLLING, Value::Bool(true));
         }
 
         let mut healed = true;
-        for nodes in nodes.chunks(together) {
+        for batch in nodes.chunks(batch_size) {
             // Stop rolling if the nemesis is stopping or the previous node has not come back.
             if is_rolling && (self.core.is_stopping() || !healed) {
-                let name = node_name(nodes[0]);
+                let name = node_name(batch[0]);
                 self.because(format!("{name} and the nodes after it were not hit"));
-                let hit = self.report.targets.iter().position(|it| *it == name);
-                self.report.targets.truncate(hit.unwrap_or(0));
+                let first_spared = self.report.targets.iter().position(|it| *it == name);
+                self.report.targets.truncate(first_spared.unwrap_or(0));
                 break;
             }
 
-            self.begin_maintenance(nodes).await;
+            self.begin_maintenance(batch).await;
             // In a quiet period, the clients make one last write and then pause. The node ends
             // right after acknowledging it, and no later write can flush it to the disk.
             let mut quiet = None;
             if is_quiet {
-                quiet = self.cluster().quiet_period(nodes).await;
+                quiet = self.cluster().quiet_period(batch).await;
             }
-            let hit = end(self, nodes).await;
+            let hit = end(self, batch).await;
             if quiet.as_ref().is_some_and(|quiet| quiet.is_acknowledged) {
                 let names = hit.iter().map(|node| Value::Text(node_name(*node)));
                 self.fact(AFTER_ACKNOWLEDGED, Value::List(names.collect()));
             }
-            // Dropping the rest of the quiet period lets the clients resume.
+            // Keep only the future that reads the last write back. This drops the guard that pauses
+            // the clients, so they resume.
             let read_back = quiet.map(|quiet| quiet.read_back);
             if !self.report.effective {
                 self.took_effect(!hit.is_empty());
@@ -89,14 +108,14 @@ impl Injection<'_> {
             } else {
                 self.await_heal().await;
             }
-            healed = self.restart(nodes).await;
-            // Read that last write back in the background. The fault's task awaits
+            healed = self.restart(batch).await;
+            // Check in the background that the last write has survived. The fault's task awaits
             // `reads` at its end.
             self.reads.extend(read_back.map(tokio::spawn));
 
             // Release these nodes now, so that other faults need not wait for the rest of a rolling
             // fault.
-            self.core.lock().release(self.report.id, nodes);
+            self.core.lock().release(self.report.id, batch);
         }
         Ok(healed)
     }
@@ -139,8 +158,8 @@ impl Injection<'_> {
             return Ok(());
         }
 
-        // A fault with a trigger point has already claimed its nodes there, so ignore its own
-        // claim.
+        // A fault with a trigger point claims its nodes when that point is reached, which is before
+        // this call. So only the claim of another fault is an obstacle.
         let of_other = state.claims.get(&node).filter(|other| **other != claim);
         match (of_other, self.processes().state(node)) {
             (Some((id, fault)), _) => Err(format!("{name} is under fault {id} ({fault})")),
@@ -156,9 +175,11 @@ impl Injection<'_> {
         }
     }
 
-    /// Keeps nodes blocked at their trigger point until the coming signal has arrived. If that
-    /// point is a file call, the harness has intercepted the call. It would otherwise let the call
-    /// go on after a second, and a signal can take longer on a busy host.
+    /// Makes sure that the coming signal hits a node exactly at its trigger point.
+    ///
+    /// If that point is a file call, the harness has intercepted the call, and the node is blocked
+    /// in it. The harness usually lets the call go on after a second, but on a busy host the signal
+    /// can take longer. So tell the harness to wait for the signal.
     fn keep_calls_blocked(&self, nodes: &[Node]) {
         let disks = nodes.iter().filter_map(|node| self.processes().disk(*node));
         disks.for_each(|disk| disk.expect_signal());
@@ -207,7 +228,8 @@ impl Injection<'_> {
         hit
     }
 
-    /// Ends nodes, and returns those that died. `fact` names them in the report.
+    /// Calls `end` for all nodes at once, and returns those that died. The report lists them under
+    /// the key `fact`.
     pub async fn end_each<'p>(
         &mut self,
         fact: &str,
@@ -328,8 +350,11 @@ impl Injection<'_> {
         resumed == nodes.len()
     }
 
-    /// Allows nodes to exit because of a fault such as `disk-error` or `few-files`. A node that
-    /// exited just before is restarted too.
+    /// Tells the harness that these nodes may exit because of a fault such as `disk-error` or
+    /// `few-files`, so that an exit is no unexpected crash.
+    ///
+    /// That fails for a node that has just exited. The error is ignored, so that the heal restarts
+    /// this node too.
     pub fn may_end(&self, nodes: &[Node]) {
         for node in nodes {
             let _ = self.processes().may_end(*node);
@@ -338,38 +363,39 @@ impl Injection<'_> {
     }
 
     /// The counterpart of `may_end`, for the heal. Restarts the nodes that exited because of the
-    /// fault, and returns whether that succeeded. Some nodes stay alive for a while without
-    /// responding before they exit.
+    /// fault, and returns whether that succeeded.
+    ///
+    /// A running process is no proof that a node has survived: some nodes stop responding, and exit
+    /// only later. So this first waits until each node responds or exits, or the time is up.
     pub async fn restart_ended(&mut self, nodes: &[Node]) -> bool {
         let processes = self.processes();
         let (core, id) = (self.core, self.report.id);
-        // Give each node time to exit, and then wait for a response.
-        let goes_on = nodes.iter().map(|node| async move {
+        let waits = nodes.iter().map(|node| async move {
             let ended = within(ENDS_WITHIN, processes.ended(*node)).await;
             let limit = core.limits.ready;
             ended.is_none() && core.answers_again(id, *node, limit).await.is_ok()
         });
-        let goes_on = join_all(goes_on).await;
+        let have_responded = join_all(waits).await;
         // `answers_again` has marked this fault as only waiting for its nodes. That wait is over.
         core.lock().answering.remove(&id);
 
         let mut ended = Vec::new();
-        for (node, goes_on) in nodes.iter().zip(goes_on) {
+        for (node, has_responded) in nodes.iter().zip(have_responded) {
             let name = node_name(*node);
-            // A node that the fault has harmed may still exit a little later. Tell the harness to
-            // expect that.
+            // If no client can probe a node, it looks healthy even when it is about to exit. The
+            // harness then excuses one late exit, as an effect of this fault.
             if self.report.effective
                 && matches!(processes.state(*node), ProcessState::Running { .. })
             {
                 core.cluster.note_survivor(*node);
             }
 
-            // From now on, an exit is unexpected again. This call fails if the node has already
-            // exited.
+            // Apart from that, the node must keep running from now on, which `None` says. This call
+            // fails if the node has already exited.
             if processes.expect_exit(*node, None).is_ok() {
                 core.lock().killed.remove(node);
                 // The fault is over, even if the node does not recover from it.
-                if !goes_on {
+                if !has_responded {
                     core.lock().note_left_down(id, *node);
                     self.say(format!("{name} does not answer after the heal"));
                 }
@@ -402,11 +428,14 @@ impl NemesisCore {
             _ => self.timed(processes.restart(node)).await?,
         };
 
+        // `starting.fault` is the fault that has claimed the node, and whose heal this is. Another
+        // fault may *interrupt* it: take the node over, and hit it while it starts.
         let is_interrupted = || {
             let fault = starting.fault;
             fault.is_some_and(|id| self.lock().is_interrupted(id, node))
         };
-        // Another fault may hit the node while it starts. Keep waiting until that fault is over.
+        // The wait fails as soon as the node is down. If an interrupting fault is the cause, that
+        // is no failure of the restart, so wait again.
         while let Err(why) = self.await_ready_unless(node, is_interrupted).await {
             if !is_interrupted() {
                 return Err(why);
@@ -414,6 +443,7 @@ impl NemesisCore {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
+        // An interrupting fault may end the node again, so keep the record for that fault.
         if !is_interrupted() {
             self.lock().killed.remove(&node);
         }
@@ -421,12 +451,12 @@ impl NemesisCore {
         Ok(RestartInfo { pid, ready_after })
     }
 
+    /// Waits until a restarted node is ready, within a fixed time limit.
     pub(crate) async fn await_ready(&self, node: Node) -> Result<(), String> {
         self.await_ready_unless(node, || false).await
     }
 
-    /// Waits until a restarted node is ready. Time during which `is_excused` returns true does not
-    /// count.
+    /// Like `await_ready`, but the time limit starts again whenever `is_excused` returns true.
     async fn await_ready_unless(
         &self,
         node: Node,
@@ -439,8 +469,8 @@ impl NemesisCore {
         ready.map_err(|why| format!("{why} after its restart"))
     }
 
-    /// Waits until a node responds after the heal of the fault `id`. The limit does not run while
-    /// other faults are active, since they may keep the node from responding.
+    /// Waits until a node responds to clients in any way, after the heal of the fault `id`. Other
+    /// faults may keep the node from responding, so the limit counts from the end of the last one.
     pub(crate) async fn answers_again(
         &self,
         id: u64,
@@ -482,7 +512,7 @@ impl NemesisCore {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let why = match self.cluster.processes().state(node) {
-                // This node will be restarted, so keep polling.
+                // The harness restarts this node whenever it exits by itself, so keep polling.
                 ProcessState::Exited { exit, .. } if self.cluster.is_kept_alive(node) => {
                     exit.to_string()
                 }

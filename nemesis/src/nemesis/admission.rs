@@ -18,6 +18,7 @@ pub(super) type ContractRule = Arc<dyn Fn(&[ScheduledFault]) -> bool + Send + Sy
 /// A fault that counts against the contract.
 pub(super) struct AdmittedFault {
     fault: ScheduledFault,
+    /// True once the fault has ended. It may still count, because of `left_down`.
     is_over: bool,
     /// The nodes that did not come back in time for the heal. The fault counts until they respond.
     left_down: Vec<Node>,
@@ -25,7 +26,7 @@ pub(super) struct AdmittedFault {
 
 impl Nemesis {
     /// Lets a fault begin only if `allows` accepts it together with the faults that are not over.
-    /// The fault waits for that as it waits for its targets, and is skipped otherwise.
+    /// The fault waits for that, and is skipped if its latest start passes first.
     pub fn set_contract(&self, allows: impl Fn(&[ScheduledFault]) -> bool + Send + Sync + 'static) {
         self.core.lock().contract = Some(Arc::new(allows));
     }
@@ -46,16 +47,17 @@ impl NemesisCore {
         }
 
         loop {
-            self.ask_late_nodes().await;
-            let Err(other) = self.lock().try_admit(id, &fault) else {
+            self.poll_nodes_left_down().await;
+            let Err(oldest_fault) = self.lock().try_admit(id, &fault) else {
                 return Ok(());
             };
-            // Give up at the deadline, or if the fault is to be healed before it has begun.
+            // Give up at the deadline. Otherwise sleep for a moment. `until` returns false if all
+            // faults must be healed, and then give up too.
             if Instant::now() >= latest_start || !self.until(Instant::now() + POLL_INTERVAL).await {
                 // Release any nodes that the fault has already claimed at its trigger point.
                 self.lock().release(id, nodes);
                 return Err(format!(
-                    "the contract left no room for it: {other} was not over"
+                    "the contract left no room for it: {oldest_fault} was not over"
                 ));
             }
         }
@@ -63,9 +65,9 @@ impl NemesisCore {
 
     /// Checks whether the nodes that a heal has given up on respond again. Nothing else polls these
     /// nodes.
-    async fn ask_late_nodes(&self) {
-        let late = self.lock().late_nodes();
-        for node in late {
+    async fn poll_nodes_left_down(&self) {
+        let left_down = self.lock().nodes_left_down();
+        for node in left_down {
             // `limits.leader` is the time limit for any quick request to a node.
             let answer = within(self.limits.leader, self.cluster.answers(node)).await;
             if answer == Some(Ok(())) {
@@ -102,6 +104,7 @@ impl NemesisState {
         Ok(())
     }
 
+    /// Records that the fault `id` has ended.
     pub(super) fn note_over(&mut self, id: u64) {
         if let Some(admitted) = self.admitted.get_mut(&id) {
             admitted.is_over = true;
@@ -115,7 +118,7 @@ impl NemesisState {
         }
     }
 
-    fn late_nodes(&self) -> Vec<Node> {
+    fn nodes_left_down(&self) -> Vec<Node> {
         let faults = self.admitted.values();
         faults.flat_map(|it| it.left_down.clone()).collect()
     }

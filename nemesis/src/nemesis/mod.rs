@@ -10,11 +10,15 @@
 //! 3. Find its nodes. A target such as `leader` may need a wait.
 //! 4. Wait until no other fault has *claimed* these nodes. Most faults claim theirs until their
 //!    heal, so that a kill cannot hit a leader while it is paused, for example.
-//! 5. Wait until the contract allows the fault next to those that are not over.
+//! 5. Wait until the contract allows this fault together with the faults that are not over yet.
 //! 6. Install, observe and heal it. `faults::injection` has that code for each kind.
 //!
 //! A fault that is still waiting at its *latest start* is skipped. Every other wait has a limit
 //! too, and the report shows what was not observed in time.
+//!
+//! `Nemesis` is the handle for the rest of the harness. Its `fault_task` takes step 1, and
+//! `NemesisCore::inject` the others. The tasks coordinate through `NemesisState`, behind one lock.
+//! At the end of a run, `heal_all` tells every task to heal, and `sweep` repairs what is left.
 //!
 //! | module | holds |
 //! |---|---|
@@ -63,8 +67,10 @@ pub(crate) use self::moment::Absence;
 /// The latest times at which a fault that has to wait may still begin.
 #[derive(Clone, Copy)]
 struct LatestStart {
+    /// In a schedule, this leaves time for half of the fault's length before the next fault.
     usual: Instant,
-    /// The later limit that applies if no other fault of the same kind has taken effect.
+    /// A later limit for the wait for claimed nodes. It applies while no fault of the same kind has
+    /// taken effect, so that the run still tests that kind.
     extended: Instant,
 }
 
@@ -128,16 +134,19 @@ pub struct Nemesis {
 /// The cluster, limits and state that all faults of a run share.
 pub(crate) struct NemesisCore {
     pub cluster: Arc<dyn Cluster>,
+    /// The start of the run, from which the times in reports count.
     origin: Instant,
     pub limits: Limits,
+    /// Writes the beginning or end of a fault to the history.
     sink: Box<dyn Fn(Notice) + Send + Sync>,
     state: Mutex<NemesisState>,
+    /// Becomes true when the workload has ended, and all faults must heal.
     stop: watch::Sender<bool>,
     gate: FaultGate,
     /// The links that each active partition cuts.
     pub cuts: watch::Sender<injection::CutClaims>,
-    /// Counts the running tasks. The task of each fault holds a receiver until it ends, even if it
-    /// panics.
+    /// The task of each fault holds a receiver of this channel until it ends or panics. So the
+    /// channel is closed exactly when no task runs.
     running: watch::Sender<()>,
 }
 
@@ -148,13 +157,13 @@ pub(crate) struct NemesisState {
     reports: BTreeMap<u64, FaultReport>,
     /// The faults that have begun and not ended.
     pub open: BTreeSet<u64>,
-    /// The open faults that are healed, and only wait for their nodes to respond again. The time
-    /// limit of that wait does not run while another fault is open, since that fault may keep the
-    /// nodes from responding. The faults in this set are exempt, or two of them would extend each
-    /// other's wait forever.
+    /// The open faults that are healed, and only wait for their nodes to respond again.
+    ///
+    /// Another open fault may keep those nodes from responding, so it stops the clock of that wait.
+    /// A fault in this set does not stop it, or two of them would wait for each other forever.
     pub answering: BTreeSet<u64>,
-    /// The faults that are due but may need long, and for which the workload may be extended. See
-    /// `awaits_effect`.
+    /// The faults that have asked for a longer workload, because they are due but may need long to
+    /// take effect. `awaits_effect` decides whether they get it.
     pub requested: BTreeMap<u64, FaultKind>,
     /// The fault that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
@@ -245,7 +254,7 @@ impl Nemesis {
     }
 
     /// Returns the task of one fault, which waits until the fault is due, injects it and reports
-    /// its end.
+    /// its end. The fault is due at `fault.at` after `begin`.
     fn fault_task(
         &self,
         id: u64,
@@ -257,27 +266,31 @@ impl Nemesis {
         Box::pin(async move {
             let is_due = tokio::select! {
                 biased;
-                is_due = core.until_or_stop(begin + fault.at) => is_due,
+                is_due = core.until_ignoring_gate(begin + fault.at) => is_due,
                 // A release cancels the fault only before it is due.
                 () = held::await_release(), if begin + fault.at > Instant::now() => false,
             };
-            // This is `None` during a quiet period.
-            let pass = core.gate.enter();
+            // A quiet period begins only once no fault holds a pass. During one, there is no pass.
+            let gate_pass = core.gate.enter();
 
             // `it` is the `Injection`: the fault in progress, with the report that it builds up.
-            let (mut it, checked) = core.prepare(id, fault.clone());
-            let healed = match checked {
+            let (mut it, validated) = core.prepare(id, fault.clone());
+            // `Ok` says whether the heal was verified, and `Err` why the fault was skipped.
+            let result = match validated {
                 Ok(_) if !is_due => Err("the load ended before the fault was due".to_owned()),
-                Ok(_) if pass.is_none() => Err(SKIPPED_AT_GATE.to_owned()),
-                Ok(checked) => core.inject(&mut it, (checked, fault), begin, latest).await,
+                Ok(_) if gate_pass.is_none() => Err(SKIPPED_AT_GATE.to_owned()),
+                Ok(validated) => {
+                    core.inject(&mut it, (validated, fault), begin, latest)
+                        .await
+                }
                 Err(why) => Err(why),
             };
-            if is_due && (pass.is_none() || core.gate.is_closed()) {
-                core.end_at_gate(&mut it, healed);
+            if is_due && (gate_pass.is_none() || core.gate.is_closed()) {
+                core.end_at_gate(&mut it, result);
             } else {
-                it.end_or_skip(healed);
+                it.end_or_skip(result);
             }
-            drop(pass);
+            drop(gate_pass);
             core.lock().note_over(id);
 
             // Wait for the client requests that the fault has left running, such as the read of the
@@ -309,9 +322,11 @@ impl Nemesis {
         })
     }
 
-    /// Returns whether a fault is pending for which the workload should go on. That is an upgrade
-    /// with steps left, or a fault of a kind that has not taken effect yet, which waits for its
-    /// nodes or for the cluster to carry it out.
+    /// Returns whether the workload should go on for a pending fault. There are two such cases:
+    ///
+    /// - An upgrade has steps left.
+    /// - No fault of some kind has taken effect yet, and one of that kind is waiting, either for
+    ///   its nodes or for the cluster to carry it out.
     pub fn awaits_effect(&self) -> bool {
         let state = self.core.lock();
         let mut requested = state.requested.values();
@@ -368,8 +383,11 @@ impl Nemesis {
 }
 
 impl NemesisCore {
-    /// Validates a fault, and creates its injection. The fault can be invalid if it was not read
-    /// from a file.
+    /// Validates a fault, and creates its injection. A fault from a file has been validated
+    /// already, but any other may fail here, and still needs an injection for its report.
+    ///
+    /// Validation splits the fault as `written` into two parts. The options that all kinds have go
+    /// into the injection's `plan`, and those of its own kind into the `Fault`.
     fn prepare(&self, id: u64, written: ScheduledFault) -> (Injection<'_>, Result<Fault, String>) {
         match schedule::validate(written.clone(), self.cluster.nodes().len()) {
             Ok(checked) => {
@@ -400,19 +418,19 @@ impl NemesisCore {
         let mut due = begin + plan.at;
         let mut latest_start = latest.usual;
 
-        // Wait for the trigger, if there is one. The fault's time then counts from the trigger.
+        // Step 2: wait for the event, if there is one. The fault's time then counts from the event.
         if let Some(event) = plan.after {
-            // Speed the clients up, because some events, such as a snapshot, come only after many
-            // writes.
-            let hurry = self.cluster.hurry_clients();
+            // Speed the clients up until the end of this block, because some events, such as a
+            // snapshot, come only after many writes.
+            let hurry_guard = self.cluster.hurry_clients();
             self.await_event(it, event, latest_start).await?;
-            if hurry.is_some() && kind == FaultKind::Pause {
+            if hurry_guard.is_some() && kind == FaultKind::Pause {
                 self.until(Instant::now() + QUEUE_UP_TIME).await;
             }
             due = Instant::now();
         }
 
-        // Resolve the targets to nodes.
+        // Step 3: resolve the targets to nodes.
         let nodes = match &plan.targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
@@ -436,24 +454,26 @@ impl NemesisCore {
             }
         };
 
-        // Wait until no other fault has claimed the nodes. An upgrade does that in its own code,
-        // because it also waits for the upgrades of other nodes.
+        // Step 4: wait until no other fault has claimed the nodes. An upgrade does that in its own
+        // code, because it also waits for the upgrades of other nodes.
         let is_blocked = kind.claims_nodes()
             && kind != FaultKind::Upgrade
-            && !self.are_free_by(&nodes, (id, kind), latest_start).await;
+            && !self.await_unclaimed(&nodes, (id, kind), latest_start).await;
         if is_blocked && !self.lock().has_effect(kind) {
             // No fault of this kind has taken effect yet, so extend the workload and wait longer.
             self.lock().requested.insert(id, kind);
             latest_start = latest_start.max(latest.extended);
             // If the nodes are still claimed after this, the fault finds that out when it claims
             // them.
-            self.are_free_by(&nodes, (id, kind), latest_start).await;
+            self.await_unclaimed(&nodes, (id, kind), latest_start).await;
         }
-        // Do not hit a service while a node that depends on it is starting. That wait does not use
-        // up the fault's chance to begin.
+        // Do not hit a service while a node that depends on it is starting. If that wait runs past
+        // `latest_start`, the fault may still begin right after it.
         if self.await_starts(kind, &nodes).await {
             latest_start = latest_start.max(Instant::now());
         }
+
+        // Step 5: wait for the contract.
         self.admit(id, written, &nodes, latest_start).await?;
         if self.gate.is_closed() {
             return Err(SKIPPED_AT_GATE.to_owned());
@@ -464,8 +484,8 @@ impl NemesisCore {
             it.fact(LATE, late.as_millis() as i64);
         }
         self.report_moment(it, late);
-        // A fault that begins late lasts at least half of its length. The schedule has left room
-        // for that after `latest_start`.
+        // A fault that begins late still ends at its planned time, but lasts at least half of its
+        // length. `latest_start` is early enough for that half to fit into the schedule.
         it.timing = FaultTiming {
             end: due + plan.lasts,
             latest_start,
@@ -476,6 +496,8 @@ impl NemesisCore {
         if kind.is_asked_for() {
             self.lock().requested.insert(id, kind);
         }
+
+        // Step 6: install, observe and heal the fault.
         injection::inject(it, fault, &nodes).await
     }
 
@@ -495,17 +517,18 @@ impl NemesisCore {
 
     /// Waits while another fault has claimed these nodes, which happens if a slow restart delays
     /// its heal. Returns whether the nodes are free by `latest_start`.
-    async fn are_free_by(
+    async fn await_unclaimed(
         &self,
         nodes: &[Node],
-        (id, fault): (u64, FaultKind),
+        (id, kind): (u64, FaultKind),
         latest_start: Instant,
     ) -> bool {
         let are_free = || {
             let state = self.lock();
             nodes.iter().all(|node| {
+                // A power loss may follow failed file calls without a heal in between.
                 let can_take_over =
-                    fault == FaultKind::PowerLoss && state.failing_disks.contains(node);
+                    kind == FaultKind::PowerLoss && state.failing_disks.contains(node);
                 can_take_over || state.claims.get(node).is_none_or(|(other, _)| *other == id)
             })
         };
@@ -551,14 +574,19 @@ impl NemesisCore {
 
     /// Undoes everything that the faults' own heals have left, as a last resort. Returns a
     /// description of each problem that remains.
+    ///
+    /// 1. Heal the network, every node and the membership, whichever fault has affected them.
+    /// 2. Give each fault without a verified heal a second heal, if its kind has one, and update
+    ///    its report.
     async fn sweep(&self) -> Vec<String> {
         self.cluster.network().heal_all();
         let nodes = self.cluster.nodes();
         let swept = join_all(nodes.into_iter().map(|node| self.sweep_node(node))).await;
-        let mut trouble: BTreeMap<Node, String> = swept.into_iter().flatten().collect();
-        trouble.extend(self.sweep_members().await);
+        let mut node_problems: BTreeMap<Node, String> = swept.into_iter().flatten().collect();
+        node_problems.extend(self.sweep_members().await);
         let describe = |(node, why): (&Node, _)| format!("{}: {why}", node_name(*node));
-        let mut left: Vec<String> = trouble.iter().map(describe).collect();
+        let mut problems: Vec<String> = node_problems.iter().map(describe).collect();
+
         for report in self.unhealed() {
             let mut hit = self.cluster.nodes();
             hit.retain(|node| report.targets.contains(&node_name(*node)));
@@ -566,9 +594,9 @@ impl NemesisCore {
             let second_heal = injection::heal_again(&mut it, &hit).await;
             let is_healed = match second_heal {
                 Some(has_succeeded) => has_succeeded,
-                // This kind has no second heal, so its nodes decide. Their problems are already in
-                // `left`.
-                None => hit.iter().all(|node| !trouble.contains_key(node)),
+                // This kind has no second heal, so it counts as healed if its nodes are well. If
+                // they are not, `problems` already says so.
+                None => hit.iter().all(|node| !node_problems.contains_key(node)),
             };
             if is_healed {
                 it.because("healed only at the end, with everything else");
@@ -577,10 +605,10 @@ impl NemesisCore {
             } else if second_heal == Some(false) {
                 let FaultReport { id, fault, .. } = it.report;
                 let reason = it.report.reason.unwrap_or_default();
-                left.push(format!("fault {id} ({fault}): {reason}"));
+                problems.push(format!("fault {id} ({fault}): {reason}"));
             }
         }
-        left
+        problems
     }
 
     /// Returns the faults that were installed and ended without a verified heal.
@@ -631,18 +659,18 @@ impl NemesisCore {
         *self.stop.borrow() || self.gate.is_closed() || held::is_released()
     }
 
-    /// Waits until `due`. Returns false if the fault is to be healed first.
+    /// Waits until `due`. Returns false at once if the fault must heal, as in `is_stopping`.
     pub(crate) async fn until(&self, due: Instant) -> bool {
         tokio::select! {
             biased;
             () = self.gate.await_closed() => false,
             () = held::await_release() => false,
-            is_due = self.until_or_stop(due) => is_due,
+            is_due = self.until_ignoring_gate(due) => is_due,
         }
     }
 
-    /// Waits until `due`, even while the gate is closed. Returns false if the load ends first.
-    async fn until_or_stop(&self, due: Instant) -> bool {
+    /// Waits until `due`, even while the gate is closed. Returns false if the workload ends first.
+    async fn until_ignoring_gate(&self, due: Instant) -> bool {
         let mut stop = self.stop.subscribe();
         tokio::select! {
             biased;

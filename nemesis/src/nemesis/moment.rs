@@ -16,10 +16,10 @@ use crate::schedule::services::nodes_named;
 use crate::schedule::{FaultPlan, Targets, TriggerEvent};
 use crate::vocabulary::{FaultKind, LogPattern, Node, node_name};
 
-/// A node that returns after a fault often reaches a trigger point because of that, for example
-/// when it fetches a snapshot. So the report mentions the absence, unless it ended more than this
-/// time before the wait began.
-const ABSENCE_LEAD: Duration = Duration::from_secs(1);
+/// A node that returns after a fault often reaches a trigger point because it was away, for example
+/// when it fetches a snapshot. So the report mentions that absence, unless it ended more than this
+/// time before the wait for the trigger point began.
+const ABSENCE_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// A period in which a fault kept a node away.
 #[derive(Clone, Copy)]
@@ -54,18 +54,20 @@ impl NemesisCore {
             // A fault *claims* its nodes, to keep other faults off them. Usually it waits until
             // earlier claims have ended. But the trigger point may come while another fault is
             // restarting the node, and would be long past after that wait. So a kill, shutdown,
-            // power loss or pause (`TAKING_KINDS`) takes the claim over right here. That needs
-            // nodes that are known in advance.
+            // power loss or pause takes the claim over right here. A target such as `leader` is
+            // not resolved yet, so such a fault has no nodes to claim.
             let has_fixed_nodes = matches!(fault.plan.targets, Targets::Nodes(_) | Targets::All);
-            if reached.is_none() || !has_fixed_nodes || !TAKING_KINDS.contains(&fault.kind) {
+            let claims_at_once = has_fixed_nodes && TAKING_KINDS.contains(&fault.kind);
+            if reached.is_none() || !claims_at_once {
                 return Ok(reached);
             }
-            if self.take_over(fault.id, fault.kind, &nodes).await != Takeover::Forestalled {
+            let takeover = self.take_over(fault.id, fault.kind, &nodes).await;
+            if takeover != Takeover::Forestalled {
                 return Ok(reached);
             }
 
-            // Another fault took this trigger point. Release the call, and wait for the next
-            // occurrence.
+            // Another fault waited for the same trigger point, and came first. Let the call go on,
+            // by dropping its guard, and wait for the next occurrence.
             let held = self.lock().blocked_calls.remove(&fault.id);
             drop(held);
         }
@@ -97,6 +99,8 @@ impl NemesisCore {
         }
     }
 
+    /// Waits until one of `nodes` makes the awaited call on its files, and returns that node. The
+    /// call stays held back in `blocked_calls`. Returns `None` if the deadline passes.
     async fn await_call(
         &self,
         nodes: &[Node],
@@ -105,6 +109,7 @@ impl NemesisCore {
         let with_disk = |node: &Node| Some((*node, self.cluster.processes().disk(*node)?));
         let (nodes, disks): (Vec<Node>, Vec<Arc<FaultyDisk>>) =
             nodes.iter().filter_map(with_disk).unzip();
+        // For `--after write:3`, `action` is the write and `count` is 3.
         let Some((action, count)) = fault.event.at_action().filter(|_| !disks.is_empty()) else {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         };
@@ -130,19 +135,19 @@ impl NemesisCore {
         let mut held = Vec::from_iter(disks.iter().map(|disk| disk.hold(calls.clone(), count)));
         drop(precursors);
 
-        let Some(place) = self.await_any(&held, fault).await else {
+        let Some(position) = self.await_any(&held, fault).await else {
             return Ok(None);
         };
         self.lock()
             .blocked_calls
-            .insert(fault.id, held.swap_remove(place));
-        Ok(Some(nodes[place]))
+            .insert(fault.id, held.swap_remove(position));
+        Ok(Some(nodes[position]))
     }
 
     /// Returns the position of the first of these calls to arrive, or `None` if none does in time.
     async fn await_any(&self, calls: &[HeldCall], fault: AimedFault<'_>) -> Option<usize> {
         tokio::select! {
-            (place, ()) = first(calls.iter().map(HeldCall::reached)) => Some(place),
+            (position, ()) = first(calls.iter().map(HeldCall::reached)) => Some(position),
             _ = self.until(fault.last_call) => None,
         }
     }
@@ -171,7 +176,7 @@ impl NemesisCore {
         }
 
         let absence = self.lock().absences.get(&node).copied();
-        if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_LEAD >= wait_began) {
+        if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_AGE_MAX >= wait_began) {
             let seconds = absence.lasted.as_secs_f64();
             // Show a decimal only if the number rounds to less than 10.
             let decimals = usize::from(seconds < 9.95);

@@ -1,4 +1,10 @@
-//! Finds the node with a role when a fault on that role is installed.
+//! Finds the target of a fault such as `kill leader`, at the moment when the fault begins.
+//!
+//! | role | the node that |
+//! |---|---|
+//! | `Leader` | reports that it leads |
+//! | `Coordinator` | coordinates the most undecided transactions |
+//! | `Prepared` | has the most transactions in doubt |
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,7 +21,8 @@ pub(super) const LEADER_POLL: Duration = Duration::from_millis(20);
 const TXN_POLL: Duration = Duration::from_millis(2);
 
 /// Returns the pause before the next request, given how long the last request took. Some nodes are
-/// asked by starting a program for each, which must not keep the host busy.
+/// asked by starting a program for each, which must not keep the host busy. So the pause is four
+/// times as long as the request, within limits.
 pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
     const LONGEST: Duration = Duration::from_millis(200);
     least.max((4 * took).min(LONGEST))
@@ -33,7 +40,7 @@ impl NemesisCore {
         latest_start: Instant,
     ) -> Result<Node, String> {
         let does = role.predicate();
-        let is_taken = |node: &Node| self.lock().claims.contains_key(node);
+        let is_claimed = |node: &Node| self.lock().claims.contains_key(node);
         loop {
             let began = Instant::now();
             let may_wait = began < latest_start && !self.is_stopping();
@@ -44,9 +51,12 @@ impl NemesisCore {
                     None => self.role_holder(role, fault).await,
                 }
             };
+            // The outer `None` is a timeout of the request, and the inner one means that no node
+            // has the role.
             match within(self.limits.leader, holder).await {
-                // When time is up, return even a claimed node.
-                Some(Some(node)) if !may_wait || !is_taken(&node) => return Ok(node),
+                // When time is up, return even a claimed node, and leave that conflict to the
+                // caller.
+                Some(Some(node)) if !may_wait || !is_claimed(&node) => return Ok(node),
                 _ if may_wait => {
                     let least = match role {
                         Role::Leader => LEADER_POLL,
@@ -60,6 +70,7 @@ impl NemesisCore {
         }
     }
 
+    /// Asks the cluster once which node has this role.
     pub(super) async fn role_holder(&self, role: Role, fault: u64) -> Option<Node> {
         let count = match role {
             Role::Leader => return self.cluster.leader().await.map(|leader| leader.node),

@@ -1,10 +1,20 @@
 //! The public ways to start faults: one at a time, or those of a schedule.
 //!
-//! A fault may have to wait: for its trigger point or another event (`after`), for a node with its
-//! role, or for the heal of another fault. So besides its planned time, each fault gets a
-//! `LatestStart`, after which it is skipped. That has a `usual` limit, and an `extended` one for a
-//! kind of fault that has had no effect in the run yet. The functions here only choose these times,
-//! and call `spawn_fault`.
+//! | starts | returns at once, with a `HeldFault` to end it early | returns when all is over |
+//! |---|---|---|
+//! | one fault, for its length | `begin` | |
+//! | one fault, until its release | `hold` | |
+//! | some faults of a schedule | `begin_part` | `run_part` |
+//! | a whole schedule | | `run`, `run_within` |
+//!
+//! A fault may have to wait: for its trigger point or another event, for a node with its role, or
+//! for the heal of another fault. So besides its planned time, each fault gets a `LatestStart`,
+//! after which it is skipped. That has two limits. The `usual` one keeps a late fault from
+//! disturbing the next. The `extended` one is later, and applies if no fault of this kind has had
+//! an effect yet, so that the run still tests that kind.
+//!
+//! The functions here only choose these times, and call `spawn_fault`. That counts the fault's
+//! planned time, `at`, from an `origin`.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -25,8 +35,8 @@ impl Nemesis {
             usual: now + wait,
             extended: now + wait,
         };
-        // Move the origin instead of changing `at`, which seeds the fault's random choices and must
-        // be the same in a replay.
+        // Choose the origin so that the fault is due now. `at` itself must not change, because it
+        // seeds the fault's random choices, which must be the same in a replay.
         let origin = now.checked_sub(fault.at).unwrap_or(now);
         self.spawn_fault(id, fault, origin, latest)
     }
@@ -35,20 +45,20 @@ impl Nemesis {
     /// schedule. `window` has the times by which faults that had to wait must be over.
     pub fn begin_part(
         &self,
-        plan: &Schedule,
+        schedule: &Schedule,
         part: Range<usize>,
         now: Duration,
         window: FaultWindow,
     ) -> Vec<HeldFault> {
         let origin = Instant::now() - now;
-        self.set_seed(plan.seed);
+        self.set_seed(schedule.seed);
 
         let mut begun = Vec::new();
-        for (id, fault) in part.clone().zip(&plan.faults[part]) {
-            // A fault that begins late is shortened to half of its length. Usually that half must
-            // fit before the next fault. With the extended limit, it must only fit into the window.
+        for (id, fault) in part.clone().zip(&schedule.faults[part]) {
+            // A late fault may be shortened to half of its length. With the usual limit, that half
+            // must fit before the next fault. With the extended one, it must only fit the window.
             let latest = LatestStart {
-                usual: origin + plan.latest_start(fault, window),
+                usual: origin + schedule.latest_start(fault, window),
                 extended: origin + window.end.saturating_sub(fault.lasts / 2),
             };
             begun.push(self.spawn_fault(id as u64, fault.clone(), origin, latest));
@@ -61,17 +71,18 @@ impl Nemesis {
     pub async fn resume(&self) -> bool {
         self.core.stop.send_replace(false);
         let by = RetryUntil::Heal(Instant::now() + self.core.limits.ready);
-        // `may_damage` checks just this: every node is up, and earlier damage is repaired.
-        let is_whole = || self.core.cluster.may_damage();
-        self.core.retry(by, is_whole).await.is_ok()
+        // `may_damage` is meant for the fault `damage`, but has exactly this condition.
+        let is_recovered = || self.core.cluster.may_damage();
+        self.core.retry(by, is_recovered).await.is_ok()
     }
 
     /// Like [`Nemesis::begin`], but the fault stays until its release, whatever its `lasts` says.
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
         fault.lasts = HeldFault::ENDLESS;
         if fault.fault == FaultKind::PowerLoss {
-            // Sync 0 cuts the power at once. A test that asks for a fault usually sends the system
-            // no request until the fault is in place, so a real sync might never come.
+            // A power loss normally waits for a sync of its node, and 0 means not to wait. A test
+            // that asks for a fault usually sends no request until the fault is in place, so a sync
+            // might never come.
             fault.sync = Some(0);
         }
         self.begin(fault, id, HeldFault::TARGET_TIMEOUT)
@@ -89,21 +100,26 @@ impl Nemesis {
         self.run_within(schedule, FaultWindow { quiet: end, end })
     }
 
-    /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
-    pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
-        self.run_part(plan, 0..plan.faults.len(), Duration::ZERO, window)
+    /// Like [`Nemesis::run`], but a fault that has to wait can last beyond the schedule's end,
+    /// until the end of `window`.
+    pub fn run_within<'a>(
+        &'a self,
+        schedule: &'a Schedule,
+        window: FaultWindow,
+    ) -> BoxFuture<'a, ()> {
+        self.run_part(schedule, 0..schedule.faults.len(), Duration::ZERO, window)
     }
 
     /// Like [`Nemesis::begin_part`], but returns when every fault is over.
     pub fn run_part<'a>(
         &'a self,
-        plan: &'a Schedule,
+        schedule: &'a Schedule,
         part: Range<usize>,
         now: Duration,
         window: FaultWindow,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            self.begin_part(plan, part, now, window);
+            self.begin_part(schedule, part, now, window);
             self.await_idle().await;
         })
     }

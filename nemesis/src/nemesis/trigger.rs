@@ -1,5 +1,8 @@
-//! Waits for the event that triggers a fault, such as a new leader, a number of operations or a
-//! call on files.
+//! Waits for the event that triggers a fault with `--after`. There are two kinds of events:
+//!
+//! - A state of the cluster, such as a new leader or a number of operations, is polled here.
+//! - A trigger point, such as a call on files or a line of a log, is over in an instant. The code
+//!   calls it a *moment*, and `moment.rs` waits for it.
 
 use std::time::{Duration, Instant};
 
@@ -19,63 +22,63 @@ impl NemesisCore {
     /// Returns an error if the event did not happen.
     pub(super) async fn await_event(
         &self,
-        it: &mut Injection<'_>,
+        injection: &mut Injection<'_>,
         event: TriggerEvent,
         latest_start: Instant,
     ) -> Result<(), String> {
-        let (id, plan, began) = (it.report.id, it.plan.clone(), Instant::now());
-        let of = plan.file.iter().map(|file| format!(" of {file}"));
-        let after: String = [event.to_string()].into_iter().chain(of).collect();
+        let (id, plan, began) = (injection.report.id, injection.plan.clone(), Instant::now());
+        let of_file = plan.file.iter().map(|file| format!(" of {file}"));
+        let event_text: String = [event.to_string()].into_iter().chain(of_file).collect();
         let in_vain = match (event, &plan.targets) {
             (TriggerEvent::Log(pattern), targets @ Targets::Nodes(_)) => format!(
                 "waited in vain for `{pattern}` in the log of {targets}; a fault watches only its targets, \
                  and the step `await log` any node"
             ),
-            _ => format!("waited in vain until {after}"),
+            _ => format!("waited in vain until {event_text}"),
         };
 
-        // A *moment* is a trigger point: a call on files, or a line of a log. An `AimedFault` is a
-        // fault that waits for one.
         if event.is_moment() {
+            // An `AimedFault` is a fault that waits for a trigger point.
             let fault = AimedFault {
                 id,
-                kind: it.report.fault,
+                kind: injection.report.fault,
                 event,
                 plan: &plan,
                 last_call: latest_start,
             };
             let Some(node) = self.await_moment(fault).await? else {
-                it.fact(MISSED_MOMENT, &*after);
+                injection.fact(MISSED_MOMENT, &*event_text);
                 return Err(in_vain);
             };
-            it.moment = Some(self.describe_moment(fault, node, began));
+            injection.moment = Some(self.describe_moment(fault, node, began));
         } else if !self.poll_event(event, id, latest_start).await {
             return Err(in_vain);
         }
 
-        it.fact("after", &*after);
+        injection.fact("after", &*event_text);
         Ok(())
     }
 
-    /// Reports the trigger point of a fault, unless the fault is so `late` that the point has
-    /// passed.
-    pub(super) fn report_moment(&self, it: &mut Injection<'_>, late: Duration) {
-        if let Some(moment) = it.moment.take().filter(|_| late < LATE_MIN) {
-            it.fact(MOMENT, &*moment);
+    /// Adds the trigger point to a fault's report. If the fault took effect too `late` after that
+    /// point, it has not really hit there, so the report leaves the point out.
+    pub(super) fn report_moment(&self, injection: &mut Injection<'_>, late: Duration) {
+        if let Some(moment) = injection.moment.take().filter(|_| late < LATE_MIN) {
+            injection.fact(MOMENT, &*moment);
         }
     }
 
+    /// Polls until an event has happened. Returns false at the deadline, or if the fault must heal.
     async fn poll_event(&self, event: TriggerEvent, id: u64, latest_start: Instant) -> bool {
-        let mut before = None;
+        let mut first_leader = None;
         loop {
             let began = Instant::now();
-            let (happened, again) = match event {
+            let (happened, pause) = match event {
                 // The count is of all successful operations since the load began.
                 TriggerEvent::Ok(count) => (self.cluster.served() >= count, COUNTER_POLL),
                 TriggerEvent::Leader(who) => {
                     let leader = within(self.limits.leader, self.cluster.leader()).await;
-                    let again = poll_pause(LEADER_POLL, began.elapsed());
-                    (is_awaited(who, &mut before, leader.flatten()), again)
+                    let pause = poll_pause(LEADER_POLL, began.elapsed());
+                    (is_awaited(who, &mut first_leader, leader.flatten()), pause)
                 }
                 // The roles are leader, coordinator and prepared. The id only breaks ties between
                 // nodes.
@@ -89,19 +92,23 @@ impl NemesisCore {
             if happened || Instant::now() >= latest_start {
                 return happened;
             }
-            if !self.until(Instant::now() + again).await {
+            if !self.until(Instant::now() + pause).await {
                 return false;
             }
         }
     }
 }
 
-/// Returns whether `now` is the awaited leader. `before` remembers the first leader that was seen,
-/// which never counts as new, even if no node led when the wait began.
-fn is_awaited(who: AwaitedLeader, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
-    now.is_some_and(|now| match who {
-        AwaitedLeader::Node(node) => now.node == node,
-        AwaitedLeader::New => *before.get_or_insert(now) != now,
+/// Returns whether `current` is the awaited leader. `first_leader` remembers the first leader that
+/// was seen, which never counts as new, even if no node led when the wait began.
+fn is_awaited(
+    who: AwaitedLeader,
+    first_leader: &mut Option<Leader>,
+    current: Option<Leader>,
+) -> bool {
+    current.is_some_and(|current| match who {
+        AwaitedLeader::Node(node) => current.node == node,
+        AwaitedLeader::New => *first_leader.get_or_insert(current) != current,
     })
 }
 
@@ -117,10 +124,10 @@ mod tests {
             (vec![leader(1, 1), None, leader(1, 2)], true),
             (vec![None, leader(1, 0), leader(2, 0)], true),
         ] {
-            let mut before = None;
+            let mut first_leader = None;
             let found = seen
                 .iter()
-                .any(|now| is_awaited(AwaitedLeader::New, &mut before, *now));
+                .any(|current| is_awaited(AwaitedLeader::New, &mut first_leader, *current));
             assert_eq!(found, new, "{seen:?}");
         }
         assert!(is_awaited(AwaitedLeader::Node(2), &mut None, leader(2, 1)));

@@ -3,6 +3,18 @@
 //!
 //! A [`ScheduledFault`] has a field for every option of every fault, so it can describe a pause with
 //! a disk error. A [`Fault`] cannot. Each fault passes through [`validate`] before it is injected.
+//! For example:
+//!
+//! ```text
+//! {"fault": "kill", "targets": ["n1"], "at": "5s", "for": "1s",
+//!  "since": {"call": "create", "file": "snap/tmp*"}, "after": {"write": 2}, "file": "wal/*"}
+//! ```
+//!
+//! From 5 s on, this fault waits until n1 creates a snapshot (`since`), and then kills it at its
+//! second write to `wal/*` (`after`, `file`). A *call* is such a file operation of a node.
+//!
+//! The functions named `check…` look for errors. Those named `read…` also convert a part of the
+//! fault, and fill in its defaults if they take it mutably.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +32,9 @@ use crate::vocabulary::{FaultKind, FileAction, Node, Shape, Strength, Target, no
 pub(crate) struct CheckedFault {
     /// The form for files and reports, with its defaults filled in.
     pub written: ScheduledFault,
+    /// The time and the targets of the injection.
     pub plan: FaultPlan,
+    /// The kind of fault, with the options of only that kind.
     pub fault: Fault,
 }
 
@@ -28,6 +42,7 @@ pub(crate) struct CheckedFault {
 #[derive(Clone)]
 pub(crate) struct FaultPlan {
     pub at: Duration,
+    /// The trigger point that the fault waits for, from `at` on.
     pub after: Option<TriggerEvent>,
     /// The call that must come before the calls that `after` counts, with the pattern for its file.
     pub since: Option<(FileAction, Pattern)>,
@@ -52,6 +67,7 @@ impl ScheduledFault {
 /// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
 pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<CheckedFault, String> {
     let kind = written.fault;
+    // Only a partition has a shape, such as a ring. It may list the links to cut instead.
     let has_shape = kind.has_option(FaultOption::Shape);
     if has_shape && !written.links.is_empty() {
         infer_from_links(&mut written);
@@ -62,8 +78,9 @@ pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<Chec
     refuse_foreign_options(&written)?;
     let file = read_file_pattern(&written)?;
 
-    // The order of these checks only decides which error a user sees: a wrong strength comes before
-    // wrong targets, and any other wrong option after them.
+    // A strength is the size of a fault, such as the length of a delay. The order of the next three
+    // checks only decides which error a user sees first: the strength, the targets, or any other
+    // option.
     if kind.strengths().is_some() {
         Strength::read(&mut written, nodes)?;
     }
@@ -76,7 +93,7 @@ pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<Chec
     let plan = FaultPlan {
         at: written.at,
         after: written.after,
-        since: read_precursor(&written)?,
+        since: read_since(&written)?,
         lasts: written.lasts,
         targets: written.targets.clone(),
         file,
@@ -95,6 +112,7 @@ fn infer_from_links(written: &mut ScheduledFault) {
     written.shape.get_or_insert(Shape::Links);
 }
 
+/// Checks that the nodes and services in `targets` exist.
 fn check_named_nodes(targets: &Targets, nodes: usize) -> Result<(), String> {
     let named = match targets {
         Targets::Nodes(named) => named,
@@ -123,6 +141,7 @@ fn refuse_foreign_options(written: &ScheduledFault) -> Result<(), String> {
     ))
 }
 
+/// Parses `file`. Only a disk fault may have one, or a fault that waits for a call.
 fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String> {
     let Some(file) = &written.file else {
         return Ok(None);
@@ -139,7 +158,7 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
 
 /// Validates `since`: the creation, rename or deletion that must come before the calls that a fault
 /// counts.
-fn read_precursor(written: &ScheduledFault) -> Result<Option<(FileAction, Pattern)>, String> {
+fn read_since(written: &ScheduledFault) -> Result<Option<(FileAction, Pattern)>, String> {
     let Some(since) = &written.since else {
         return Ok(None);
     };
@@ -177,20 +196,25 @@ pub(super) fn check_node(node: Node, nodes: usize) -> Result<(), String> {
     }
 }
 
+/// Checks that this kind of fault can hit such targets. Some kinds can hit only one node at a time.
 fn check_targets(kind: FaultKind, targets: &Targets) -> Result<(), String> {
     let may_be = |target| kind.targets().contains(&target);
+    // If the targets do not fit, `expected` tells the user what to write instead.
     let (fits, expected) = match targets {
         // Only a fault that can hit a minority may name several nodes.
         Targets::Nodes(list) => (list.len() == 1 || may_be(Target::Minority), "one node"),
+        // An edge is the connections from one service to another. It takes the same kinds as the
+        // connections of clients.
         Targets::Edge(_) => (kind.is_on_clients(), "nodes"),
         Targets::LeaderOf(_) => (may_be(Target::Leader), "one node"),
+        // A rolling fault hits one node after another.
         Targets::Rolling | Targets::RollingOf(_) => {
             (may_be(Target::Rolling), "nodes, \"all\" or a role")
         }
         Targets::All => (may_be(Target::All), "one node"),
         Targets::Role(role) => {
-            let is_it = |target: &Target| target.role() == Some(*role);
-            (kind.targets().iter().any(is_it), "one node")
+            let has_role = |target: &Target| target.role() == Some(*role);
+            (kind.targets().iter().any(has_role), "one node")
         }
     };
     let or_leader = match may_be(Target::Leader) && !may_be(Target::All) {

@@ -17,7 +17,8 @@
 //!    - Faults of services, and of a cluster that recovers slowly, take [`turns`] instead: one
 //!      fault follows another, with a rest in between. Timelines suit neither. A service can have
 //!      only one fault at a time, so many slots would collide, and a slow cluster would never get
-//!      to serve. They use timelines only if the user sets the interval or the length of faults.
+//!      to serve. Such faults use timelines only if the user sets the interval or the length of
+//!      faults.
 //!
 //!    A timeline belongs to a kind, and not to a generator. If `db` and `app` can both be killed,
 //!    there is one timeline of kills, and step 3 chooses the place for each of its slots.
@@ -74,8 +75,9 @@ fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Sch
         let generators = create_generators(seed, common, places, may_roll)?;
         fill_schedule(seed, common, generators)
     };
-    match attempt(true) {
-        Err(DrawError::NoRoom { .. }) => attempt(false),
+    let (with_rolling, without_rolling) = (true, false);
+    match attempt(with_rolling) {
+        Err(DrawError::NoRoom { .. }) => attempt(without_rolling),
         result => result,
     }
 }
@@ -119,8 +121,8 @@ fn fill_schedule(
 ) -> Result<Schedule, DrawError> {
     let mut rng = FaultRng(stream(seed, "nemesis/turns"));
     // After a fault, its nodes stay reserved for a *guard* time, so that they can recover. All
-    // places have the same guard time. Turns bring their own, which must fit into the rests between
-    // them.
+    // places have the same guard time. If faults take turns, `turns::draw` returns the guard time
+    // instead, because it must fit into the rests between the turns.
     let usual_guard_ms = generators.first().map_or(0, |it| it.place.guard_ms());
     let turns = turns::draw(&generators, &mut rng);
     let (mut slots, guard_ms) = turns.unwrap_or((Vec::new(), usual_guard_ms));
@@ -235,8 +237,8 @@ fn draw_timelines(generators: &mut [KindDraw]) -> Vec<TimeSlot> {
         }
     }
 
-    // A sure fault is a rolling one if possible, and then needs a slot that is long enough for all
-    // nodes. `lengthen` does nothing for a kind that cannot roll.
+    // Step 3 makes a sure fault a rolling one if it can (see `generate`). The fault then needs a
+    // slot that is long enough for all nodes. `lengthen` does nothing for a kind that cannot roll.
     for slot in slots.iter_mut().filter(|slot| slot.sure) {
         generators[slot.generator].lengthen(slot);
     }

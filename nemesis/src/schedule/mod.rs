@@ -90,8 +90,8 @@ pub struct Schedule {
     pub seed: u64,
     /// The faults, sorted by start time. The position of a fault is its id.
     pub faults: Vec<ScheduledFault>,
-    /// The fault that begins when all others are healed, and lasts until the other nodes have
-    /// served.
+    /// The fault that begins when all others are healed. It hits a minority, and lasts until the
+    /// remaining nodes have served requests without them.
     pub last: Option<LastFault>,
 }
 
@@ -264,9 +264,9 @@ impl Schedule {
     /// Returns the time until which a fault may wait for a role, or for its request to take effect.
     ///
     /// A late fault must be over when the next fault that it would disturb begins, or at the end of
-    /// the window. So that it can wait longer, it may be shortened to half of its length. The
-    /// result is therefore half a length before that time. For a kill of 2 s before a pause at 6 s,
-    /// it is 5 s.
+    /// the window. To meet that deadline, it may be shortened to half of its length. For example, a
+    /// kill of 2 s is followed by a pause at 6 s. The kill must last at least 1 s, so it may start
+    /// as late as 5 s.
     #[cfg(unix)]
     pub(crate) fn latest_start(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
         if fault.after.is_some() {
@@ -323,26 +323,23 @@ impl Schedule {
         self.calls_to_intercept(None)
     }
 
-    /// Like [`Schedule::asks`], for one node. Intercepted writes slow a node down, so a node that
-    /// no fault waits for is spared.
+    /// Like [`Schedule::asks`], for one node. Intercepted writes slow a node down, so a fault
+    /// that waits for a write needs that level only at its own targets.
     #[cfg(unix)]
     pub fn asks_of(&self, node: Node) -> Option<DiskCall> {
         self.calls_to_intercept(Some(node))
     }
 
+    /// Returns the highest level that any fault needs at `node`, or at any node for `None`.
     #[cfg(unix)]
     fn calls_to_intercept(&self, node: Option<Node>) -> Option<DiskCall> {
         let of_fault = |fault: &ScheduledFault| {
-            let is_spared = match (&fault.targets, node) {
-                (Targets::Nodes(named), Some(node)) => !named.contains(&node),
-                _ => false,
-            };
             let awaited = fault.waits_for_action().map(|action| match action {
                 FileAction::Write => DiskCall::Write,
                 _ => DiskCall::Sync,
             });
-            // A spared node keeps only the cheapest level of interception, that of syncs.
-            if is_spared && awaited.is_some() {
+            // The fault waits for calls of other nodes, so this node gets only the cheapest level.
+            if awaited.is_some() && !fault.may_hit(node) {
                 return Some(DiskCall::Sync);
             }
             let needed_by_kind = fault.fault.def().calls.map(|calls| calls(fault));
@@ -363,10 +360,7 @@ impl Schedule {
             .faults
             .iter()
             .filter(|it| it.fault == FaultKind::PowerLoss);
-        losses.any(|fault| match (&fault.targets, node) {
-            (Targets::Nodes(named), Some(node)) => named.contains(&node),
-            _ => true,
-        })
+        losses.any(|fault| fault.may_hit(node))
     }
 
     /// Returns the kinds of faults in the schedule, each once.
@@ -411,6 +405,15 @@ impl ScheduledFault {
         let fields = fields.as_object().into_iter().flat_map(|all| all.keys());
         let own = fields.filter(|name| !OF_ALL.contains(&&***name));
         own.cloned().collect()
+    }
+
+    /// Returns false only if the fault names its nodes, and `node` is not among them. `None`
+    /// stands for any node.
+    fn may_hit(&self, node: Option<Node>) -> bool {
+        match (&self.targets, node) {
+            (Targets::Nodes(named), Some(node)) => named.contains(&node),
+            _ => true,
+        }
     }
 
     fn waits_for_action(&self) -> Option<FileAction> {

@@ -1,11 +1,21 @@
 //! The options from which a random schedule of faults is generated.
 //!
-//! A workload begins and ends without faults. In between, faults come in one of two ways:
+//! The workload begins and ends without faults:
+//!
+//! ```text
+//! 0       start_ms()                        end()         duration
+//! |-------|------- window for faults -------|--- quiet ---|
+//! ```
+//!
+//! Within the window, faults come in one of two ways:
 //!
 //! - Usually each kind of fault has its own *pace*: a mean interval and a mean length. Different
-//!   kinds may then overlap.
+//!   kinds may then overlap. `FaultPace::new` computes the pace from the options.
 //! - A cluster that recovers slowly would never serve that way, so its faults come one after
-//!   another. A *turn* is then one fault, its recovery, and some normal service.
+//!   another. A *turn* is then one fault, its recovery, and some normal service, with a third of
+//!   the time for each. `has_turns` says whether this applies.
+//!
+//! In names, *draw* means to generate at random, and *lasts* is the length of a fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -54,10 +64,11 @@ pub struct ScheduleOptions {
     /// The outputs after which the `crash-at` fault can make a node exit; any if empty. An output
     /// is a message, a response or a write to the disk.
     pub crash_after: Vec<CrashChoice>,
-    /// The highest ordinal to choose if `crash_after` gives none. With 5, a node crashes at its
-    /// fifth such output at the latest.
+    /// The limit on the outputs that `crash-at` waits for, unless `crash_after` gives their number.
+    /// With 5, a node crashes at its fifth such output at the latest.
     pub crash_within: Option<u64>,
-    /// The time between the crash of the first target and the kill of the others.
+    /// If `crash-at` has several targets, one crashes at its output, and the others are killed
+    /// this much later.
     pub crash_lag: Duration,
     /// The allowed changes to clocks; random if empty.
     pub clocks: Vec<ClockChange>,
@@ -68,19 +79,22 @@ pub struct ScheduleOptions {
     pub interval: Option<Duration>,
     /// The mean length of a fault. The default is half of the interval.
     pub lasts: Option<Duration>,
-    /// The interval and the length for particular kinds of faults.
+    /// The interval and the length, in this order, for particular kinds of faults. They override
+    /// `interval` and `lasts`.
     pub paces: BTreeMap<FaultKind, (Option<Duration>, Option<Duration>)>,
     /// The time without faults at the end of the workload. The default is a seventh of the
     /// duration, at most 5 s.
     pub quiet: Option<Duration>,
-    /// The limit on nodes that are away at the same time.
+    /// The limit on nodes that are down, paused, cut off or damaged at the same time.
     pub budget: Budget,
-    /// The time that a slow cluster needs to recover from a fault. Faults of all kinds then take
-    /// turns, with this time between them. They do not if this is 0, or if a pace is given.
+    /// The time that a slow cluster needs to recover from a fault. Faults then take turns, each
+    /// about three times this long on average. They do not if this is 0, or if the user has set a
+    /// pace.
     pub recovery: Duration,
     /// True if an upgraded node may return to its first version.
     pub can_roll_back: bool,
-    /// The number of nodes that damage may hit in the course of a run. 0 means 1.
+    /// The number of nodes whose files the fault `damage` may hit in the course of a run. The
+    /// default, 0, counts as 1.
     pub damaged_nodes: usize,
     /// True if damage may destroy all data of a node.
     pub can_lose_disks: bool,
@@ -131,7 +145,7 @@ pub enum DrawError {
         /// The requested length.
         found: Duration,
     },
-    /// No service or edge may have this fault.
+    /// The fault is allowed on no service, and on no connection between two services.
     #[error("expected a service, or connections such as app->db, that a {fault} may hit")]
     NoPlace {
         /// The kind of fault.
@@ -181,9 +195,11 @@ impl ScheduleOptions {
     pub fn time_for_turns(&self) -> Duration {
         let fault_free = self.fault_free_ms();
         let kinds = self.kinds_in_turns();
+        // Every kind gets as many turns as the kind that needs the most.
         let turns_per_kind = kinds.iter().map(|kind| self.turns_of(*kind)).max();
         let turns = turns_per_kind.unwrap_or(0) * kinds.len() as u64;
-        // An upgrade restarts one node after the other, and the cluster must recover from each.
+        // An upgrade restarts one node after the other, and each restart needs the time of a turn.
+        // It runs alongside the other faults, so the longer of the two counts.
         let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
         Duration::from_millis(fault_free + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
@@ -210,11 +226,13 @@ impl ScheduleOptions {
     /// Returns whether the cluster recovers slowly, and the workload has room for a turn of each
     /// kind of fault.
     pub(super) fn has_turns(&self) -> bool {
-        let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
-        let each = room / self.kinds_in_turns().len().max(1) as u64;
-        // A fault takes a third of its turn on average. Lengths vary, so allow for half of that: a
-        // sixth of a turn must still be at least `LASTS_MS_MIN`.
-        !self.has_pace() && self.whole_turn_ms().min(each) >= 6 * LASTS_MS_MIN
+        let window_ms = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
+        let window_per_kind = window_ms / self.kinds_in_turns().len().max(1) as u64;
+        // The fault is a third of its turn on average, and its random length may be half of that.
+        // So the shortest fault is a sixth of a turn. A quick cluster, whose `recovery` is 0, fails
+        // this test.
+        let shortest_useful_turn = 6 * LASTS_MS_MIN;
+        !self.has_pace() && self.whole_turn_ms().min(window_per_kind) >= shortest_useful_turn
     }
 
     /// Returns the length of a turn: a third each for the fault, the recovery and normal service.
@@ -222,19 +240,23 @@ impl ScheduleOptions {
         3 * self.recovery.as_millis() as u64
     }
 
+    /// Returns the requested kinds without those that always keep their own pace: upgrades, and
+    /// requests to the cluster such as `membership`.
     fn kinds_in_turns(&self) -> BTreeSet<FaultKind> {
         let kinds = self.faults.iter().copied();
         kinds.filter(|kind| kind.takes_turns()).collect()
     }
 
-    /// Returns the number of turns in which a kind of fault hits every node, within limits.
+    /// Returns the number of turns that a kind of fault needs to hit every node once, within
+    /// limits.
     fn turns_of(&self, kind: FaultKind) -> u64 {
-        let most = match kind.has_option(FaultOption::Shape) {
+        let is_partition = kind.has_option(FaultOption::Shape);
+        let nodes_per_turn = match is_partition {
             // A partition cuts off its smaller side, which has at most half of the nodes.
             true => self.nodes / 2,
             false => self.budget.of(kind).min(self.nodes),
         };
-        let turns = self.nodes.div_ceil(most.max(1)) as u64;
+        let turns = self.nodes.div_ceil(nodes_per_turn.max(1)) as u64;
         turns.clamp(TURNS_MIN, TURNS_MAX)
     }
 }
@@ -249,6 +271,9 @@ pub(super) struct FaultPace {
 }
 
 impl FaultPace {
+    /// Computes the pace of a kind of fault. The user's values for this kind come first, then those
+    /// for all kinds, and then the defaults. Fails if the window has no room for a fault, or if the
+    /// user's values do not fit.
     pub fn new(kind: FaultKind, options: &ScheduleOptions) -> Result<Self, DrawError> {
         let (own_interval, own_lasts) = options.paces.get(&kind).copied().unwrap_or_default();
         let given_interval = own_interval.or(options.interval);
@@ -268,21 +293,25 @@ impl FaultPace {
             });
         }
 
-        let default = (duration / 5).clamp(1_000, 10_000);
+        // Unless the user says otherwise, a fault takes at most half of its interval.
+        let default_interval = (duration / 5).clamp(1_000, 10_000);
         let (interval, lasts) = match (given_interval.map(ms), given_lasts.map(ms)) {
             (Some(interval), lasts) => (interval, lasts.unwrap_or(interval / 2)),
-            (None, Some(lasts)) => (default.max(2 * lasts), lasts),
-            (None, None) => (default, (default / 2).min((end - start) / 2)),
+            (None, Some(lasts)) => (default_interval.max(2 * lasts), lasts),
+            (None, None) => (
+                default_interval,
+                (default_interval / 2).min((end - start) / 2),
+            ),
         };
+
         // Faults on links must not overlap, since a partition would hide a delay, for example. With
-        // three or more kinds of them, time gets scarce. So shorten those that change the traffic
-        // on open links, until one fault of each kind would fill half of the window. Partitions
-        // keep their length.
+        // three or more kinds of them, time gets scarce. So shorten those that only disturb the
+        // traffic, such as `delay`, until one fault of each kind would fill half of the window.
+        // Partitions keep their length, and so does any fault whose length the user has set.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
+        let may_shorten = kind.treats_traffic() && given_lasts.is_none();
         let lasts = match on_links.count() as u64 {
-            several @ 3.. if kind.treats_traffic() && given_lasts.is_none() => {
-                lasts.min((end - start) / (2 * several))
-            }
+            several @ 3.. if may_shorten => lasts.min((end - start) / (2 * several)),
             _ => lasts,
         };
 

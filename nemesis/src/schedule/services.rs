@@ -60,32 +60,35 @@ impl ScheduledFault {
     /// not touch the service. A fault on connections such as `app->db` counts as a fault on the end
     /// that responds.
     pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
-        // A service without a name of its own is the whole system.
+        // A system that names no services has a single, nameless one, with all the nodes.
         if service.own_name().is_none() {
             return Some(self.clone());
         }
 
-        let own = |nodes: &[Node]| {
+        let within_service = |nodes: &[Node]| {
             let positions = nodes.iter().filter_map(|node| service.position_of(*node));
             let positions: Vec<Node> = positions.collect();
             (!positions.is_empty()).then_some(Targets::Nodes(positions))
         };
         let targets = match &self.targets {
             Targets::All | Targets::Rolling | Targets::Role(_) => self.targets.clone(),
-            Targets::Nodes(nodes) => own(nodes)?,
+            Targets::Nodes(nodes) => within_service(nodes)?,
             Targets::Edge(edge) => {
                 let (_callers, callees) = edge.ends().ok()?;
-                own(&callees)?
+                within_service(&callees)?
             }
             Targets::LeaderOf(name) if *name == service.name => Targets::Role(Role::Leader),
             Targets::RollingOf(name) if *name == service.name => Targets::Rolling,
             Targets::LeaderOf(_) | Targets::RollingOf(_) => return None,
         };
 
-        // A partition's shape says how it divides a cluster, and only the smaller side counts as
-        // cut off. Among services, the targets are cut off from all other services, even if they
-        // are most nodes of this one. So drop the shape, and all targets count. A bridge keeps its
-        // shape, because its target is the one node that keeps all its links.
+        // The contract limits the number of nodes that are cut off. If a partition has a shape,
+        // that count takes the targets for one side of a cluster, and counts the smaller side. That
+        // would be wrong here: the targets are cut off from all other services, even if they are
+        // most nodes of this one. So drop the shape, and all targets count.
+        //
+        // A bridge must keep its shape. Its target is not cut off: that is the one node that keeps
+        // all its links.
         let shape = self.shape.filter(|shape| *shape == Shape::Bridge);
         Some(ScheduledFault {
             targets,

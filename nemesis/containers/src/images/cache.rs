@@ -1,11 +1,12 @@
-//! The cache of unpacked images.
+//! The cache of unpacked Docker images, whose files the containers of a run use. All runs of a user
+//! share it.
 //!
 //! ```text
 //!   ~/.cache/tribunal/
 //!     images/lock             locked while an image is added or removed
 //!     images/KEY/root/        the files
-//!     images/KEY/image.json   written last; its time is that of the last use, which also locks it
-//!     builds/                 the sources of each built image
+//!     images/KEY/image.json   facts such as the size; written last, so it marks a complete image
+//!     builds/                 a fingerprint of the sources of each built image
 //! ```
 //!
 //! The files belong to the image's user ids, so only a helper process with those ids can add or
@@ -29,7 +30,9 @@ use crate::stack::{CacheListing, CachedImage, Image};
 use crate::tools::output_of;
 use crate::{Progress, helper};
 
+/// The folder with an image's files.
 pub const ROOT: &str = "root";
+/// The file that describes an image, as a `CachedImage`.
 pub const FACTS: &str = "image.json";
 
 const LIMIT_VARIABLE: &str = "TRIBUNAL_IMAGE_CACHE_GIB";
@@ -51,7 +54,7 @@ struct CacheEntry {
     folder: PathBuf,
     /// The facts about the image, or `None` if its unpacking was cut short.
     image: Option<CachedImage>,
-    used: Option<SystemTime>,
+    last_used: Option<SystemTime>,
 }
 
 impl ImageCache {
@@ -142,13 +145,13 @@ impl ImageCache {
 
         let read_entry = |folder: PathBuf| CacheEntry {
             image: read_facts(&folder),
-            used: fs::metadata(folder.join(FACTS))
+            last_used: fs::metadata(folder.join(FACTS))
                 .and_then(|it| it.modified())
                 .ok(),
             folder,
         };
         let mut entries: Vec<CacheEntry> = folders.map(read_entry).collect();
-        entries.sort_by_key(|entry| Reverse(entry.used));
+        entries.sort_by_key(|entry| Reverse(entry.last_used));
         entries
     }
 
@@ -173,11 +176,12 @@ pub fn clear_cache() -> Result<CacheListing, String> {
     let cache = ImageCache::open(&|_| {})?;
     let removed = cache.shrink_to(0)?;
 
-    // A failure is harmless: these notes only decide whether images are built again.
+    // Ignore a failure. A fingerprint that stays only saves a build whose sources have not changed.
     let _ = fs::remove_dir_all(builds_folder()?);
     Ok(cache.listing(removed))
 }
 
+/// Returns the folder for the fingerprints of builds, and creates it if necessary.
 pub fn builds_folder() -> Result<PathBuf, String> {
     create_folder("builds")
 }
@@ -232,6 +236,7 @@ fn hold(facts: &Path) -> std::io::Result<File> {
     Ok(file)
 }
 
+/// Returns whether any process holds the image in this folder, by trying an exclusive lock.
 fn is_in_use(folder: &Path) -> bool {
     let facts = File::open(folder.join(FACTS));
     facts.is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))

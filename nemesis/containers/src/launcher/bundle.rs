@@ -1,6 +1,7 @@
 //! The OCI bundle, which is the folder that a container runtime such as runc gets: the container's
-//! root folder and its `config.json`. It is in memory. Only the *launcher*, the process that starts
-//! a node's container, sees it.
+//! root folder and its `config.json`. The *launcher*, the process that starts a node's container,
+//! builds the bundle for each start. The bundle is on a tmpfs in the launcher's own mount
+//! namespace, so the harness and the other nodes do not see it.
 
 use std::fs;
 use std::io;
@@ -36,6 +37,8 @@ pub struct Bundle {
 }
 
 impl Bundle {
+    /// Prepares the node's storage, enters a new mount namespace, collects the container's mounts,
+    /// and writes `config.json`.
     pub fn create(launch: &Launch) -> Result<Bundle, String> {
         let folder = launch.node.scratch().join("bundle");
         let failed = |error: io::Error| {
@@ -64,22 +67,22 @@ impl Bundle {
 
         // The libraries for faults, and the folders for Antithesis's SDKs.
         let harness = HarnessFiles::share(launch, &folder).map_err(failed)?;
-        let mut mounts = write_own_files(launch, &folder).map_err(failed)?;
+        let mut mounts = write_standard_files(launch, &folder).map_err(failed)?;
         mounts.extend(harness.mounts);
         let memory_limit = launch.service.process.memory_limit;
         mounts.extend(cgroup_files::write(memory_limit, &folder.join("cgroup")).map_err(failed)?);
 
         // The first mount of a launch is its root folder.
         let root = source_of(launch, 0, &folder)?;
-        for (index, own) in launch.mounts.iter().enumerate().skip(1) {
-            mounts.push(match &own.storage {
+        for (index, node_mount) in launch.mounts.iter().enumerate().skip(1) {
+            mounts.push(match &node_mount.storage {
                 // Such a file is already in the root folder, so it needs no mount.
                 Storage::InRoot { .. } => continue,
-                Storage::Memory(options) => memory(&own.target, options),
+                Storage::Memory(options) => memory(&node_mount.target, options),
                 _ => bind(
                     &source_of(launch, index, &folder)?,
-                    &own.target,
-                    own.is_read_only,
+                    &node_mount.target,
+                    node_mount.is_read_only,
                 ),
             });
         }
@@ -109,17 +112,18 @@ fn enter_own_mounts(folder: &Path) -> io::Result<()> {
     )?)
 }
 
-/// Makes the cgroup mounts read-only. runc creates cgroups wherever it can, and does without them
-/// where it cannot. A cgroup would remain on the host after a SIGKILL.
+/// Makes the cgroup mounts read-only, so that runc creates no cgroup, which would remain on the
+/// host after a SIGKILL. runc does without cgroups where it cannot create them.
 fn protect_cgroups() {
     let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let is_cgroup =
         |fields: &Vec<&str>| fields.get(2).is_some_and(|kind| kind.starts_with("cgroup"));
     let rows = table.lines().map(|line| line.split(' ').collect());
 
-    // A user namespace cannot drop the last three flags.
     let read_only = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
-    let flags = read_only | MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    // A user namespace cannot drop these flags of a mount, so a remount must repeat them.
+    let locked = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    let flags = read_only | locked;
     for fields in rows.filter(is_cgroup) {
         let _ = mount(NONE, fields[1], NONE, flags, NONE);
     }
@@ -136,8 +140,8 @@ fn set_network_sysctls(launch: &Launch) {
         let _ = set(name, value);
     }
 
-    let own = launch.service.process.sysctls.iter();
-    for (name, value) in own.filter(|(name, _)| name.starts_with("net.")) {
+    let requested = launch.service.process.sysctls.iter();
+    for (name, value) in requested.filter(|(name, _)| name.starts_with("net.")) {
         if let Err(error) = set(name, value) {
             println!("tribunal: the sysctl {name} cannot be set: {error}");
         }
@@ -156,6 +160,7 @@ fn set_domain(domain: &str) -> io::Result<()> {
 /// Returns the path that has the files of a mount, and mounts its overlay first if it has one.
 fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, String> {
     match &launch.mounts[index].storage {
+        // The harness has already mounted an overlay that several nodes or the tests use.
         Storage::Overlay {
             mounted_at: Some(shared),
             ..
@@ -173,7 +178,7 @@ fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, St
 /// Writes the files that Docker gives every container, and returns their mounts. Also writes the
 /// table of mounts, by which disk faults translate a path in the container to one in the node's
 /// data folder.
-fn write_own_files(launch: &Launch, bundle: &Path) -> io::Result<Vec<Json>> {
+fn write_standard_files(launch: &Launch, bundle: &Path) -> io::Result<Vec<Json>> {
     let table = container::write_table(&disk_mounts(launch));
     fs::write(below(bundle, Path::new(container::TABLE)), table)?;
 
@@ -208,7 +213,7 @@ fn disk_mounts(launch: &Launch) -> Vec<ContainerMount> {
             outside: place.map(Path::to_owned),
         }
     };
-    let elsewhere = |inside: &str| ContainerMount {
+    let not_on_disk = |inside: &str| ContainerMount {
         inside: inside.into(),
         outside: None,
     };
@@ -222,6 +227,6 @@ fn disk_mounts(launch: &Launch) -> Vec<ContainerMount> {
         "/etc/resolv.conf",
         harness_files::FOLDER,
     ];
-    let others = others.into_iter().map(elsewhere);
+    let others = others.into_iter().map(not_on_disk);
     others.chain(launch.mounts.iter().map(on_disk)).collect()
 }

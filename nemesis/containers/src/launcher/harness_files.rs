@@ -25,6 +25,7 @@ use tribunal_nemesis::mechanisms::voidstar;
 use super::specification::bind;
 use crate::layout::Launch;
 
+/// The harness's folder in a container, and the part of it that mirrors the folder of the run.
 pub const FOLDER: &str = "/.tribunal";
 const RUN_INSIDE: &str = "/.tribunal/run";
 
@@ -42,6 +43,7 @@ const OPEN_FOLDER: u32 = 0o1777;
 const READ_ONLY: bool = true;
 const WRITABLE: bool = false;
 
+/// The mounts and the environment variables to add to a container.
 #[derive(Default)]
 pub struct HarnessFiles {
     pub mounts: Vec<Json>,
@@ -52,10 +54,10 @@ impl HarnessFiles {
     /// Returns the mounts and variables for the container, from this process's own environment.
     /// `bundle` is the folder that the container runtime gets.
     pub fn share(launch: &Launch, bundle: &Path) -> io::Result<HarnessFiles> {
-        let own = below(bundle, Path::new(FOLDER));
-        fs::create_dir_all(&own)?;
+        let folder_on_host = below(bundle, Path::new(FOLDER));
+        fs::create_dir_all(&folder_on_host)?;
         let mut files = HarnessFiles {
-            mounts: vec![bind(&own, Path::new(FOLDER), WRITABLE)],
+            mounts: vec![bind(&folder_on_host, Path::new(FOLDER), WRITABLE)],
             environment: translate(launch, sdk_variables())?,
         };
 
@@ -97,6 +99,7 @@ impl HarnessFiles {
         {
             let obstacle = launch.service.image.why_no_preload(&fs::read(library)?);
             if obstacle.is_none() {
+                // The container may run as any user, who must be able to read the library.
                 set_mode(library, 0o644)?;
                 libraries.push(self.add_mount(launch, library, READ_ONLY));
             }
@@ -113,16 +116,17 @@ impl HarnessFiles {
         // A program with AddressSanitizer refuses to start if another library is loaded first.
         let options = service_variables
             .get("ASAN_OPTIONS")
-            .map_or(String::new(), |own| format!("{own}:"));
+            .map_or(String::new(), |existing| format!("{existing}:"));
         self.environment.insert(
             "ASAN_OPTIONS".to_owned(),
             options + "verify_asan_link_order=0",
         );
 
-        // The page is a shared file from which the library reads the shift of the node's clock.
-        if let Some(page) = env::var_os(CLOCK).map(PathBuf::from) {
-            set_mode(&page, 0o666)?;
-            let inside = self.add_mount(launch, &page, WRITABLE);
+        // The library reads the shift of the node's clock from this file, which the harness
+        // changes.
+        if let Some(clock_file) = env::var_os(CLOCK).map(PathBuf::from) {
+            set_mode(&clock_file, 0o666)?;
+            let inside = self.add_mount(launch, &clock_file, WRITABLE);
             self.environment.insert(CLOCK.to_owned(), inside);
         }
         Ok(())
@@ -142,10 +146,10 @@ impl HarnessFiles {
             ));
         }
 
-        let own = bundle.join("libvoidstar.so");
-        fs::write(&own, voidstar::LIBRARY)?;
-        set_mode(&own, 0o755)?;
-        self.mounts.push(bind(&own, target, READ_ONLY));
+        let replacement = bundle.join("libvoidstar.so");
+        fs::write(&replacement, voidstar::LIBRARY)?;
+        set_mode(&replacement, 0o755)?;
+        self.mounts.push(bind(&replacement, target, READ_ONLY));
         Ok(())
     }
 

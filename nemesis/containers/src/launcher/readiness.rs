@@ -10,7 +10,8 @@
 //! - `StaysUp`: no port is named at all. The harness does not ask about such a container.
 //!
 //! That expectation can be wrong, so the decision also uses what earlier starts have shown. A
-//! launcher ends with its container, so each such fact is a file, called a `Note`:
+//! launcher ends with its container, so each such fact is a file, called a `Note`. A container *has
+//! served* if it has the note `Listened` or `Healthy`.
 //!
 //! | note | written when | effect | removed when |
 //! |---|---|---|---|
@@ -19,6 +20,13 @@
 //! | `WithoutPort` | staying up was enough | the next start waits less | never |
 //! | `Repeats` | the launcher restarts it after a quick exit with 0 | it may count as ready at once | it has served |
 //! | `NeverReady` | the harness gives up waiting for it | ports or staying up are enough | it is healthy, or has served and has no check |
+//!
+//! `ReadinessCheck::run` decides in this order:
+//!
+//! 1. A container that `Repeats` is ready, unless a port or a health check is expected of it.
+//! 2. Without a health check, `check_ports` decides.
+//! 3. With one, `check_health` decides. If the check fails and the container has the note
+//!    `NeverReady`, `check_ports` decides instead.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
@@ -45,6 +53,10 @@ const OTHER_PORT_WAIT: Duration = Duration::from_secs(8);
 /// takes processor time from the server that it waits for.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The most ports that a message lists.
+const PORTS_SHOWN_MAX: usize = 8;
+
+/// The results of recent health checks, which are kept between the harness's questions.
 #[derive(Default)]
 pub struct ReadinessCheck {
     /// After a failed health check, the time when the next is due, and the reason for the failure.
@@ -61,14 +73,15 @@ impl ReadinessCheck {
         let data = &launch.node.data;
         // This process shares its network namespace with the container, so these are the
         // container's ports.
-        let open = listening_ports(std::process::id());
-        if has_named_port(launch, &open) {
+        let open_ports = listening_ports(std::process::id());
+        if has_named_port(launch, &open_ports) {
             Note::Listened.write(data, "");
         }
 
         // A container that keeps exiting with 0 is probably a job with `restart: always`, and will
         // never show a sign. But a server, too, may exit with 0 once, after it has created its
-        // files. So count it as ready only if no port or health check is expected of it.
+        // files. So count it as ready only if it is allowed to be a worker, or if the harness has
+        // already given up waiting for its sign.
         let needs_no_sign = matches!(launch.service.readiness, Readiness::MayListen(_))
             || Note::NeverReady.exists(data);
         if has_served(launch) {
@@ -81,7 +94,7 @@ impl ReadinessCheck {
             if has_served(launch) {
                 Note::NeverReady.remove(data);
             }
-            return check_ports(container, &open);
+            return check_ports(container, &open_ports);
         };
 
         match self.check_health(container, command, *times, client) {
@@ -89,22 +102,23 @@ impl ReadinessCheck {
                 Note::Healthy.write(data, "");
                 Note::NeverReady.remove(data);
                 // A healthy container that listens is a server, whichever port it uses.
-                if !open.is_empty() {
+                if !open_ports.is_empty() {
                     Note::Listened.write(data, "");
                 }
                 Ok(())
             }
             // The run has given up on this health check, so fall back on the ports.
-            Err(_) if Note::NeverReady.exists(data) => check_ports(container, &open),
+            Err(_) if Note::NeverReady.exists(data) => check_ports(container, &open_ports),
             Err(why) => Err(why),
         }
     }
 
     /// Runs the health check if it is due, and otherwise fails.
     ///
-    /// Until a check has passed once, each waits as long as it would in Docker (`times.pause_at`,
-    /// for a container of a given age). An earlier check could run before the entry point is done,
-    /// and create files as root, such as RabbitMQ's cookie.
+    /// Until a check has passed once, the checks keep Docker's pace: `times.pause_at(age)` is the
+    /// pause that Docker would make for a container of that age. An earlier check could run before
+    /// the entry point is done, and create files as root, such as RabbitMQ's cookie. After the
+    /// first success, the pause is only `HEALTH_INTERVAL`.
     fn check_health(
         &self,
         container: &Container,
@@ -141,8 +155,8 @@ impl ReadinessCheck {
         })
     }
 
-    /// Fails while a container that is healthy for the first time has no open port, for up to
-    /// `interval`.
+    /// Makes a container that is healthy for the first time wait for an open port, if it names any.
+    /// Fails until a port opens, or until the checks have passed for all of `interval`.
     ///
     /// Database images run their first scripts on a temporary server without a port, on which the
     /// usual checks pass. The services that depend on the database would then start too early. That
@@ -165,6 +179,7 @@ pub fn has_served(launch: &Launch) -> bool {
     Note::Healthy.exists(&launch.node.data) || Note::Listened.exists(&launch.node.data)
 }
 
+/// Runs the command of the health check once, inside the container. The error says why it failed.
 fn run_health_check(
     container: &Container,
     command: &[String],
@@ -192,11 +207,11 @@ fn run_health_check(
     }
 }
 
-/// Decides readiness from the `open` ports. It does not connect, because the server would log a
-/// silent client.
-fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
+/// Decides readiness from the open ports. This makes no test connection, because the server would
+/// log a silent client.
+fn check_ports(container: &Container, open_ports: &[u16]) -> Result<(), String> {
     let Launch { service, node, .. } = &*container.launch;
-    if has_named_port(&container.launch, open) {
+    if has_named_port(&container.launch, open_ports) {
         return Ok(());
     }
 
@@ -207,11 +222,12 @@ fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
         // The harness has already waited in vain once.
         _ if Note::NeverReady.exists(&node.data) => STAY_UP,
         // A server must open some port.
-        Readiness::Listens if open.is_empty() => Duration::MAX,
+        Readiness::Listens if open_ports.is_empty() => Duration::MAX,
         // An earlier start has shown that no named port will come.
         _ if was_ready_without_port => STAY_UP,
         // This is a worker, or a server that is slow to listen.
-        Readiness::MayListen(wait) if open.is_empty() => wait,
+        Readiness::MayListen(wait) if open_ports.is_empty() => wait,
+        // Only other ports are open, and the named one may still follow.
         _ => OTHER_PORT_WAIT,
     };
     // A container that has listened before is a server, so it is not ready until it listens again.
@@ -223,11 +239,18 @@ fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
     if service.ports.is_empty() {
         return Err("it has not stayed up for a second".to_owned());
     }
-    let ports: Vec<String> = service.ports.iter().take(8).map(u16::to_string).collect();
+    let ports: Vec<String> = service
+        .ports
+        .iter()
+        .take(PORTS_SHOWN_MAX)
+        .map(u16::to_string)
+        .collect();
     Err(format!("it does not listen on port {}", ports.join(" or ")))
 }
 
-/// Returns whether one of the `open` ports is named by the Compose file or the image.
-fn has_named_port(launch: &Launch, open: &[u16]) -> bool {
-    open.iter().any(|port| launch.service.ports.contains(port))
+/// Returns whether one of the open ports is named by the Compose file or the image.
+fn has_named_port(launch: &Launch, open_ports: &[u16]) -> bool {
+    open_ports
+        .iter()
+        .any(|port| launch.service.ports.contains(port))
 }

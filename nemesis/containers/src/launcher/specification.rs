@@ -1,4 +1,10 @@
-//! The `config.json` of a container, as close to Docker's as a node allows.
+//! Builds the `config.json` from which an OCI runtime, such as runc, starts the container of a
+//! node.
+//!
+//! Images expect Docker, so the mounts, the hidden paths and the limits are Docker's wherever that
+//! is possible without root. The input is a `Launch`, whose `service.process` holds what the image
+//! and the Compose file declare. `container` returns the whole file, and the other functions its
+//! parts.
 //!
 //! Source: the OCI Runtime Specification, github.com/opencontainers/runtime-spec, `config.md` and
 //! `config-linux.md`.
@@ -37,6 +43,7 @@ const READ_ONLY_PATHS: [&str; 5] = [
     "/proc/sysrq-trigger",
 ];
 
+/// The resource limits, by their names under `ulimits` in a Compose file.
 const LIMITS: [(&str, Resource); 15] = [
     ("as", Resource::RLIMIT_AS),
     ("core", Resource::RLIMIT_CORE),
@@ -58,6 +65,7 @@ const LIMITS: [(&str, Resource); 15] = [
 /// Docker's usual limit on open files.
 const OPEN_FILES: u64 = 1 << 20;
 
+/// Returns a bind mount, which shows the host's path `source` at `target` in the container.
 pub fn bind(source: &Path, target: &Path, is_read_only: bool) -> Json {
     let access = if is_read_only { "ro" } else { "rw" };
     json!({"destination": target, "type": "bind", "source": source, "options": ["bind", access]})
@@ -71,33 +79,36 @@ pub fn memory(target: &Path, options: &[String]) -> Json {
     json!({"destination": target, "type": "tmpfs", "source": "tmpfs", "options": Vec::from_iter(all)})
 }
 
-/// Returns the description of the container's first process. `further` are the harness's variables.
+/// Returns the description of the container's first process. The harness's environment variables
+/// override those of the service.
 pub fn process(
     launch: &Launch,
     root: &Path,
-    further: &BTreeMap<String, String>,
+    harness_variables: &BTreeMap<String, String>,
 ) -> Result<Json, String> {
-    let own = &launch.service.process;
-    let user = ContainerUser::find(root, &own.user, &own.groups)?;
+    let declared = &launch.service.process;
+    let user = ContainerUser::find(root, &declared.user, &declared.groups)?;
 
     let mut environment = BTreeMap::from([
         ("HOME".to_owned(), user.home),
         ("HOSTNAME".to_owned(), launch.names.host_name.clone()),
     ]);
-    environment.extend(own.environment.clone());
-    environment.extend(further.clone());
+    environment.extend(declared.environment.clone());
+    environment.extend(harness_variables.clone());
 
-    let mut arguments = own.arguments.clone();
-    if own.init.is_some() {
+    let mut arguments = declared.arguments.clone();
+    if declared.init.is_some() {
         arguments.splice(..0, [INIT.to_owned(), "--".to_owned()]);
     }
 
-    // Only ambient capabilities survive the start of a program by an ordinary user. A container
-    // with the user's own id needs some to write to the user's files, which belong to root in the
-    // user namespace.
+    // A container may run with the id of the user who runs Tribunal, in order to write to that
+    // user's files. But inside the user namespace, these files belong to root. So such a container
+    // needs extra capabilities. They must be *ambient*, because all others are lost when a user
+    // other than root starts a program.
     let ambient = own_user::capabilities(launch, user.id);
-    let all = Vec::from_iter(
-        own.capabilities
+    let capabilities = Vec::from_iter(
+        declared
+            .capabilities
             .iter()
             .map(String::as_str)
             .chain(ambient.iter().copied()),
@@ -106,13 +117,14 @@ pub fn process(
     Ok(json!({
         "args": arguments,
         "env": variable_list(&environment),
-        "cwd": own.folder,
+        "cwd": declared.folder,
         "user": {"uid": user.id, "gid": user.group, "additionalGids": user.groups},
-        "capabilities": {"bounding": all, "effective": all, "permitted": all, "inheritable": ambient, "ambient": ambient},
-        "rlimits": limits(&own.limits),
+        "capabilities": {"bounding": capabilities, "effective": capabilities, "permitted": capabilities, "inheritable": ambient, "ambient": ambient},
+        "rlimits": limits(&declared.limits),
     }))
 }
 
+/// Returns environment variables in the form `NAME=value`.
 pub fn variable_list(variables: &BTreeMap<String, String>) -> Vec<String> {
     variables
         .iter()
@@ -120,7 +132,8 @@ pub fn variable_list(variables: &BTreeMap<String, String>) -> Vec<String> {
         .collect()
 }
 
-/// Returns the resource limits, each capped at what this user may have.
+/// Returns the resource limits, each capped at what this user may have. `wanted` has a soft and a
+/// hard limit for each name.
 fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
     let mut wanted = wanted.clone();
     wanted
@@ -129,14 +142,14 @@ fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
 
     let mut limits = Vec::new();
     for (name, resource) in LIMITS {
-        let (Some(&(soft, mut hard)), Ok((own_soft, own_hard))) =
+        let (Some(&(soft, mut hard)), Ok((current_soft, current_hard))) =
             (wanted.get(name), getrlimit(resource))
         else {
             continue;
         };
         // Find out whether the hard limit can be raised by trying it on this process.
-        if hard > own_hard && setrlimit(resource, own_soft, hard).is_err() {
-            hard = own_hard;
+        if hard > current_hard && setrlimit(resource, current_soft, hard).is_err() {
+            hard = current_hard;
         }
         let kind = format!("RLIMIT_{}", name.to_uppercase());
         limits.push(json!({"type": kind, "soft": soft.min(hard), "hard": hard}));
@@ -146,24 +159,25 @@ fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
 
 /// Returns the whole `config.json`. The container has no network namespace of its own: it stays in
 /// its node's.
-pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<Json>) -> Json {
-    let own = &launch.service.process;
-    let mut mounts = kernel_mounts(own.shared_memory);
+pub fn container(launch: &Launch, root: &Path, process: &Json, extra_mounts: Vec<Json>) -> Json {
+    let declared = &launch.service.process;
+    let mut mounts = kernel_mounts(declared.shared_memory);
     mounts.extend(
-        own.init
+        declared
+            .init
             .iter()
             .map(|init| bind(init, Path::new(INIT), true)),
     );
-    mounts.extend(own_mounts);
+    mounts.extend(extra_mounts);
 
-    // The runtime refuses network sysctls, because the network namespace is the node's. So this
-    // process has already set them itself.
-    let mut sysctls = own.sysctls.clone();
+    // The runtime refuses network sysctls for a container without its own network namespace.
+    // `bundle.rs` sets those directly, in the node's namespace.
+    let mut sysctls = declared.sysctls.clone();
     sysctls.retain(|name, _| !name.starts_with("net."));
 
     json!({
         "ociVersion": "1.0.2",
-        "root": {"path": root, "readonly": own.is_read_only},
+        "root": {"path": root, "readonly": declared.is_read_only},
         "hostname": launch.names.host_name,
         "process": process,
         "mounts": mounts,
@@ -176,6 +190,7 @@ pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<J
     })
 }
 
+/// Returns the file systems that every container has. `shared_memory` is the size of `/dev/shm`.
 fn kernel_mounts(shared_memory: u64) -> Vec<Json> {
     let shared_memory = format!("nosuid,noexec,nodev,mode=1777,size={shared_memory}");
     let table = [

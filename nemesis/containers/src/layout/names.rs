@@ -1,4 +1,22 @@
-//! The names that a container can resolve: those of the containers with which it shares a network.
+//! The names that a container can resolve: those of the containers with which it shares a network
+//! in the Compose file.
+//!
+//! Take the first container of the service `db`, in the project `shop` and the network `back`. The
+//! other containers in `back` find it under these names:
+//!
+//! | names | example |
+//! |---|---|
+//! | its node, its service and its host name | `db` |
+//! | its container name | `shop-db-1` |
+//! | its `aliases` in that network | `postgres` |
+//! | each of these, with the network as a suffix | `db.back` |
+//! | an alias from the `links` of the asking container | `database` |
+//!
+//! Each node has one address of its own, for all networks. The Compose file may also give a service
+//! a *fixed address* in some network, and that one then takes precedence there.
+//!
+//! A `Member` is a node of the run, with its Compose service if it is a container. An `Attachment`
+//! has the aliases and the fixed address of a service in one network.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -25,15 +43,15 @@ pub struct NameTable {
 const LOOPBACK_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n";
 
 impl NameTable {
-    /// Builds the table of the container `own`, from the nodes that it can reach.
+    /// Builds the table of the container `asker`, from the nodes that it can reach.
     pub(super) fn seen_by(
         stack: &ContainerStack,
-        own: Member<'_>,
+        asker: Member<'_>,
         all: &[Member<'_>],
     ) -> NameTable {
         let mut table = NameTable {
-            host_name: host_name(own),
-            hosts_file: hosts_file(own),
+            host_name: host_name(asker),
+            hosts_file: hosts_file(asker),
             ..NameTable::default()
         };
 
@@ -41,12 +59,12 @@ impl NameTable {
             // A node without a Compose service is not a container. Every container can resolve it.
             if other.service.is_none() {
                 table.add(&all_names(stack, *other), other.node.address);
-            } else if let Some((network, first)) = shared_networks(own, *other).next() {
+            } else if let Some((network, first)) = shared_networks(asker, *other).next() {
                 // A name without a network suffix gets one address: the fixed address in the first
                 // shared network, or else the node's own.
                 table.add_container(
                     stack,
-                    own,
+                    asker,
                     *other,
                     first.address.unwrap_or(other.node.address),
                 );
@@ -60,15 +78,21 @@ impl NameTable {
         table
     }
 
+    /// Adds the names under which `asker` knows the container `other`. Those without a network
+    /// suffix get `address`.
     fn add_container(
         &mut self,
         stack: &ContainerStack,
-        own: Member<'_>,
+        asker: Member<'_>,
         other: Member<'_>,
         address: Ipv4Addr,
     ) {
-        for (network, attachment) in shared_networks(own, other) {
-            let names = [usual_names(stack, other), attachment.aliases.clone()].concat();
+        for (network, attachment) in shared_networks(asker, other) {
+            let names = [
+                names_in_every_network(stack, other),
+                attachment.aliases.clone(),
+            ]
+            .concat();
             self.add(&names, address);
 
             let qualified: Vec<String> = names
@@ -78,7 +102,7 @@ impl NameTable {
             self.add(&qualified, attachment.address.unwrap_or(other.node.address));
         }
 
-        let links = own.service.into_iter().flat_map(|it| &it.network.links);
+        let links = asker.service.into_iter().flat_map(|it| &it.network.links);
         for (alias, service) in links {
             if other.service.is_some_and(|it| it.compose_name == *service) {
                 self.add(std::slice::from_ref(alias), address);
@@ -103,7 +127,7 @@ pub(super) fn can_connect(one: Member<'_>, other: Member<'_>) -> bool {
 
 /// Returns all names that a node has in any of its networks.
 pub(super) fn all_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
-    let mut names = usual_names(stack, member);
+    let mut names = names_in_every_network(stack, member);
     for (_, attachment) in attachments(member) {
         names.extend(attachment.aliases.iter().cloned());
     }
@@ -119,15 +143,15 @@ fn attachments(member: Member<'_>) -> impl Iterator<Item = (&String, &Attachment
 
 /// Returns the attachments of `other` to the networks that both nodes are in.
 fn shared_networks<'a>(
-    own: Member<'a>,
+    asker: Member<'a>,
     other: Member<'a>,
 ) -> impl Iterator<Item = (&'a String, &'a Attachment)> {
     attachments(other)
-        .filter(move |(network, _)| attachments(own).any(|(name, _)| name == *network))
+        .filter(move |(network, _)| attachments(asker).any(|(name, _)| name == *network))
 }
 
 /// Returns the names that a node has in every one of its networks.
-fn usual_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
+fn names_in_every_network(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
     let mut names = vec![member.node.name.clone(), member.node.service.clone()];
     if let Some(service) = member.service {
         names.extend([
@@ -143,13 +167,17 @@ fn container_name(stack: &ContainerStack, member: Member<'_>) -> String {
     let Some(service) = member.service else {
         return member.node.name.clone();
     };
-    let usual = || {
+    let default_name = || {
         format!(
             "{}-{}-{}",
             stack.project, service.compose_name, member.node.position
         )
     };
-    service.network.container_name.clone().unwrap_or_else(usual)
+    service
+        .network
+        .container_name
+        .clone()
+        .unwrap_or_else(default_name)
 }
 
 /// Returns a container's host name. Docker's default is a random id; the node's name works as well,
@@ -163,6 +191,8 @@ fn host_name(member: Member<'_>) -> String {
     })
 }
 
+/// Returns a container's `/etc/hosts`: the loopback names, its `extra_hosts`, those among them that
+/// stand for `host-gateway`, and its own name.
 fn hosts_file(member: Member<'_>) -> String {
     let mut text = LOOPBACK_HOSTS.to_owned();
     let network = member.service.map(|it| &it.network);

@@ -4,6 +4,9 @@
 //! that keeps running, unlike a job (`is_once`). Storage that several mount belongs to no disk,
 //! because a power loss of one node would take data from the others.
 //!
+//! A run must not change the user's own files. So a bind mount of a file gets a copy, and one of a
+//! folder gets an overlay, which keeps the changes elsewhere.
+//!
 //! A run has a *host view* if tests on the host are to see the bind mounts as the containers do.
 //! The harness then mounts their overlays itself. Otherwise the *launcher*, the process that starts
 //! a node's container, mounts those that only its container needs.
@@ -138,6 +141,7 @@ impl RunLayout {
         for mount in &service.mounts {
             let sharers = Sharers::of(node, mount, members);
             let storage = match &mount.source {
+                // Compose copies a config into the container, and does not mount it.
                 MountSource::Config(file) if is_in_root(mount, service) => Storage::InRoot {
                     path: below(&node.data.join(LAYERS).join(ROOT), &mount.target),
                     file: file.clone(),
@@ -207,6 +211,7 @@ impl<'a> Sharers<'a> {
         lasting.all(|node| node == first).then_some(first)
     }
 
+    /// Returns the folders from which the storage may get its initial files.
     fn seeds(&self) -> Vec<PathBuf> {
         let seed_of = |(_, mount): &(&RunNode, &Mount)| match &mount.source {
             MountSource::Volume { seed, .. } => seed.clone(),
@@ -227,6 +232,18 @@ fn is_same_source(one: &MountSource, other: &MountSource) -> bool {
     }
 }
 
+/// Chooses the storage of one mount. `shared` is the run's folder for storage that is on no disk.
+///
+/// | source | storage |
+/// |---|---|
+/// | a tmpfs | memory |
+/// | a secret or a config | a file in the node's scratch folder |
+/// | a volume | a folder |
+/// | a user's file | a copy |
+/// | a user's empty folder | a folder |
+/// | a user's folder that several mount, and some write | one overlay for all |
+/// | a user's folder that none writes, with a host view | one overlay for all |
+/// | any other folder of the user's | an overlay on this node's disk |
 fn choose_storage(
     node: &RunNode,
     mount: &Mount,
@@ -235,21 +252,22 @@ fn choose_storage(
     has_host_view: bool,
 ) -> Storage {
     let is_written = sharers.writers().next().is_some();
-    let own_name = flat_name(&mount.target);
-    let disk = sharers
+    let name_by_target = flat_name(&mount.target);
+    // The disk of the storage's only lasting node, or else the shared folder.
+    let home = sharers
         .only_lasting_node()
         .map_or(shared, |owner| &owner.data);
 
     match &mount.source {
         MountSource::Memory(options) => Storage::Memory(options.clone()),
         MountSource::Text(file) | MountSource::Config(file) => Storage::Text {
-            path: node.scratch().join(FILES).join(own_name),
+            path: node.scratch().join(FILES).join(name_by_target),
             file: file.clone(),
         },
         MountSource::Volume { name, part, .. } => {
             let path = match name {
-                Some(name) => disk.join(VOLUMES).join(name),
-                None => node.data.join(VOLUMES).join(own_name),
+                Some(name) => home.join(VOLUMES).join(name),
+                None => node.data.join(VOLUMES).join(name_by_target),
             };
             Storage::Folder {
                 path: join(&path, part),
@@ -266,7 +284,7 @@ fn choose_storage(
             // The copy goes to a disk if containers write it, to the shared folder if tests on the
             // host must see it, and otherwise to the node's scratch folder.
             let folder = if is_written {
-                disk.to_owned()
+                home.to_owned()
             } else if has_host_view {
                 shared.to_owned()
             } else {
@@ -279,7 +297,7 @@ fn choose_storage(
         }
         // An empty or missing source becomes a plain folder. Any other folder gets an overlay.
         MountSource::Bind(source) if !has_entries(source) => Storage::Folder {
-            path: disk.join(VOLUMES).join(shared_name(source)),
+            path: home.join(VOLUMES).join(shared_name(source)),
             seeds: sharers.seeds(),
         },
         // Containers that share a written folder must see each other's changes, so they need the
@@ -291,7 +309,7 @@ fn choose_storage(
         MountSource::Bind(source) if !is_written && has_host_view => shared_overlay(source, shared),
         MountSource::Bind(source) => Storage::Overlay {
             lower: source.clone(),
-            upper: node.data.join(LAYERS).join(own_name),
+            upper: node.data.join(LAYERS).join(name_by_target),
             mounted_at: if has_host_view {
                 Some(shared_mount_point(source, shared))
             } else {

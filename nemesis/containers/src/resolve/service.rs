@@ -26,8 +26,11 @@ const WORKER_WAIT: Duration = Duration::from_secs(8);
 /// The sources from which one service is resolved: its entry in the Compose file, and its image.
 pub struct ServiceSource<'a> {
     pub name: &'a str,
+    /// The service's entry in the Compose file.
     pub file: &'a Service,
+    /// The whole Compose file.
     pub project: &'a Project,
+    /// The defaults that the image was built with, such as its command and its ports.
     pub config: &'a ImageConfig,
     pub image: &'a Image,
     /// Returns a variable of Compose.
@@ -136,28 +139,28 @@ impl ServiceSource<'_> {
         }
     }
 
-    /// Returns whether the file starts another program than the image would. A command of only
-    /// flags does not.
+    /// Returns whether the file starts another program than the image would. A command that begins
+    /// with a flag only gives arguments to the image's program.
     fn has_other_program(&self) -> bool {
-        let usual = self.config.cmd.iter().flatten().next();
-        let own = self.file.command.iter().flatten().next();
+        let in_image = self.config.cmd.iter().flatten().next();
+        let in_file = self.file.command.iter().flatten().next();
         self.file.entrypoint.is_some()
-            || own.is_some_and(|own| !own.starts_with('-') && Some(own) != usual)
+            || in_file.is_some_and(|in_file| !in_file.starts_with('-') && Some(in_file) != in_image)
     }
 
     /// Returns the health check, if there is one. Each value in the file overrides the image's.
     fn health_check(&self) -> Option<Readiness> {
         let unset = HealthCheck::default();
-        let own = self.file.healthcheck.as_ref().unwrap_or(&unset);
-        let usual = self.config.healthcheck.clone().unwrap_or_default();
-        if own.disable {
+        let in_file = self.file.healthcheck.as_ref().unwrap_or(&unset);
+        let in_image = self.config.healthcheck.clone().unwrap_or_default();
+        if in_file.disable {
             return None;
         }
 
-        let test = if own.test.is_empty() {
-            usual.test?
+        let test = if in_file.test.is_empty() {
+            in_image.test?
         } else {
-            own.test.clone()
+            in_file.test.clone()
         };
         let command = match test.split_first()? {
             (form, words) if form == "CMD" => words.to_vec(),
@@ -167,13 +170,17 @@ impl ServiceSource<'_> {
             _ => return None,
         };
 
-        let time = |own: Option<GoDuration>, usual: u64, default: Duration| {
-            let given = own.map_or(Duration::from_nanos(usual), |it| it.0);
+        // An image gives its times in nanoseconds. Zero means Docker's default, in both sources.
+        let time = |in_file: Option<GoDuration>, in_image: u64, default: Duration| {
+            let given = in_file.map_or(Duration::from_nanos(in_image), |it| it.0);
             if given.is_zero() { default } else { given }
         };
-        let retries = own.retries.or(Some(usual.retries)).filter(|it| *it > 0);
-        let interval = time(own.interval, usual.interval, HEALTH_INTERVAL);
-        let start_period = time(own.start_period, usual.start_period, Duration::ZERO);
+        let retries = in_file
+            .retries
+            .or(Some(in_image.retries))
+            .filter(|it| *it > 0);
+        let interval = time(in_file.interval, in_image.interval, HEALTH_INTERVAL);
+        let start_period = time(in_file.start_period, in_image.start_period, Duration::ZERO);
 
         Some(Readiness::Health {
             command,
@@ -181,12 +188,13 @@ impl ServiceSource<'_> {
                 interval,
                 start_period,
                 start_interval: time(
-                    own.start_interval,
-                    usual.start_interval,
+                    in_file.start_interval,
+                    in_image.start_interval,
                     HEALTH_START_INTERVAL,
                 ),
             },
-            timeout: time(own.timeout, usual.timeout, HEALTH_TIMEOUT),
+            timeout: time(in_file.timeout, in_image.timeout, HEALTH_TIMEOUT),
+            // After this time, Docker would call a new container unhealthy.
             patience: start_period + interval * retries.unwrap_or(HEALTH_RETRIES),
         })
     }

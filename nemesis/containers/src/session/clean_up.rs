@@ -31,8 +31,8 @@ const SOURCE_ENDINGS: [&str; 10] = [
 /// write for a moment longer, so the pass is repeated until it finds nothing.
 const PASSES_MAX: usize = 10;
 
-/// Runs as the janitor: reads the folders of runs from stdin until all other processes have ended,
-/// and then cleans them up.
+/// Runs as the janitor. Its standard input has the folders of runs, separated by zero bytes. That
+/// input ends when all other processes have ended, and the janitor then cleans the folders up.
 pub fn clean_up_after_end() {
     // Leave the terminal's session, so that its signals do not end the janitor.
     let _ = setsid();
@@ -49,14 +49,17 @@ pub fn clean_up_after_end() {
 
 /// Cleans up the folder of one run. Errors are ignored, because nobody could act on them.
 pub fn clean_up(run: &Path) {
+    // `SHARED` has the storage that several nodes mount. Within it, `SHARED_MOUNTS` has the mount
+    // points of overlays, and `FILES` the copies of single mounted files, many of which are
+    // secrets.
     let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
     let _ = fs::remove_dir_all(run.join(SHARED).join(FILES));
     rename_sources(&run.join(SHARED));
-    for node in fs::read_dir(run.join("nodes"))
-        .into_iter()
-        .flatten()
-        .flatten()
-    {
+
+    let nodes = fs::read_dir(run.join("nodes"));
+    for node in nodes.into_iter().flatten().flatten() {
+        // `SCRATCH` has the files from which the container was started. `clean_up_disk` reads one
+        // of them, so it must come first.
         clean_up_disk(&node.path());
         let _ = fs::remove_dir_all(node.path().join(SCRATCH));
         let _ = fs::remove_dir_all(node.path().join("data").join(FILES));
@@ -118,7 +121,7 @@ fn rename_sources(folder: &Path) {
 /// Replaces a link with a text file that names its target. Test runners follow links, and fail at a
 /// dangling one. A container's link means nothing on the host.
 fn replace_link(link: &Path) {
-    // A relative link to an existing folder stays, since it does not dangle.
+    // Only a relative link to an existing folder stays.
     if let Ok(target) = fs::read_link(link)
         && (target.is_absolute() || !link.is_dir())
         && let Ok(mut note) = fs::File::create_new(link.with_added_extension("link"))
@@ -132,31 +135,31 @@ fn replace_link(link: &Path) {
 /// had another owner.
 fn give_files_to_user(run: &Path) -> bool {
     let mut has_changed = false;
-    let mut left = vec![run.to_owned()];
+    let mut unvisited = vec![run.to_owned()];
 
-    while let Some(path) = left.pop() {
-        let Ok(about) = fs::symlink_metadata(&path) else {
+    while let Some(path) = unvisited.pop() {
+        let Ok(metadata) = fs::symlink_metadata(&path) else {
             continue;
         };
-        if about.uid() != 0 {
+        if metadata.uid() != 0 {
             has_changed |= lchown(&path, Some(0), Some(0)).is_ok();
         }
 
         // Let the user read and write everything, and clear the set-user-ID and set-group-ID bits
         // of files.
-        let mode = about.mode() & 0o7777;
-        let wanted = if about.is_dir() {
+        let mode = metadata.mode() & 0o7777;
+        let wanted = if metadata.is_dir() {
             mode | 0o700
         } else {
             (mode | 0o600) & 0o777
         };
-        if mode != wanted && !about.is_symlink() {
+        if mode != wanted && !metadata.is_symlink() {
             let _ = fs::set_permissions(&path, Permissions::from_mode(wanted));
         }
 
-        if about.is_dir() {
+        if metadata.is_dir() {
             let entries = fs::read_dir(&path).into_iter().flatten().flatten();
-            left.extend(entries.map(|entry| entry.path()));
+            unvisited.extend(entries.map(|entry| entry.path()));
         }
     }
     has_changed

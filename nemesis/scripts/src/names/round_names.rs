@@ -1,9 +1,14 @@
 //! Resolves the names in a script's steps, such as `old` after `old = leader`, to nodes. Names are
 //! bound again in each round.
 //!
-//! A *naming* is such a step. A *role* is a word such as `leader` or `db.follower`, which a step
-//! can use without naming it first. A node is *away* if it is down, paused or cut off. The *turn*
-//! is a number that changes from round to round, so that `any` chooses different nodes.
+//! The player resolves a name in three steps: `candidates` lists the nodes that qualify, `choose`
+//! picks among them, and `bind` stores the result. `fault`, `command_at` and `start_of` then put
+//! the nodes into later steps, so that `kill old` becomes `kill n2`.
+//!
+//! A *naming* is a step such as `old = leader`. A *role* is a word such as `leader` or
+//! `db.follower`, which a step can use without naming it first. A node is *away* if it is down,
+//! paused or cut off. The *turn* is a number that changes from round to round, so that `any`
+//! chooses different nodes.
 
 use std::collections::BTreeMap;
 
@@ -49,8 +54,9 @@ impl RoundNames {
         }
     }
 
-    /// Picks `count` of these nodes, starting one place later in each turn. Two names get the same
-    /// node only if no other is left.
+    /// Picks `count` of these nodes. Unused nodes come first, so two names get the same node only
+    /// if no other is left. Each turn starts one node later: from n1, n2 and n3, turn 1 picks n2
+    /// first.
     pub fn pick(&mut self, mut nodes: Vec<Node>, count: usize, turn: usize) -> Vec<Node> {
         let mut used = Vec::from_iter(nodes.extract_if(.., |node| self.used.contains(node)));
         for group in [&mut nodes, &mut used] {
@@ -64,8 +70,8 @@ impl RoundNames {
         nodes
     }
 
-    /// Returns the nodes for a choice among `nodes`. `leader` is the leader, if the choice needs
-    /// one.
+    /// Returns the nodes for a choice among `nodes`. `leader` is given only if the choice depends
+    /// on it, as `follower` does. All choices other than `leader` leave that node out.
     pub fn choose(
         &mut self,
         choice: NodeChoice,
@@ -96,15 +102,16 @@ impl RoundNames {
         let mut namings: Vec<Naming> = Vec::new();
         for naming in step.node_words().filter_map(Naming::of_role) {
             let is_known = self.bound.contains_key(&naming.name) || namings.contains(&naming);
-            let is_left_open =
+            let is_left_to_nemesis =
                 naming.choice == NodeChoice::Leader && step.fault().is_some_and(finds_own_leader);
-            if !is_known && !is_left_open {
+            if !is_known && !is_left_to_nemesis {
                 namings.push(naming);
             }
         }
         namings
     }
 
+    /// Unbinds these names, as after the step that implied them.
     pub fn forget(&mut self, namings: &[Naming]) {
         self.bound
             .retain(|name, _| namings.iter().all(|it| it.name != *name));
@@ -215,16 +222,16 @@ impl RoundNames {
     /// within the service of `node`.
     fn number_placeholders(&self, node: Node, text: &mut String) -> Result<(), String> {
         for name in self.bound.keys() {
-            for (placeholder, named) in placeholders_of(name) {
-                if !text.contains(&named) {
+            for (placeholder, with_name) in placeholders_of(name) {
+                if !text.contains(&with_name) {
                     continue;
                 }
-                let number = self.number_next_to(node, name)?;
+                let number = self.number_in_service_of(node, name)?;
                 let numbered = match placeholder {
                     "address" => format!("{{n{number}}}"),
                     _ => format!("{{{placeholder}@n{number}}}"),
                 };
-                *text = text.replace(&named, &numbered);
+                *text = text.replace(&with_name, &numbered);
             }
         }
 
@@ -239,7 +246,7 @@ impl RoundNames {
     }
 
     /// Returns the number, from 1, of the named node within the service of `node`.
-    fn number_next_to(&self, node: Node, name: &str) -> Result<usize, String> {
+    fn number_in_service_of(&self, node: Node, name: &str) -> Result<usize, String> {
         let named = self.one_node(name)?;
         let index = self.peers_of(node).iter().position(|it| *it == named);
         let why = || format!("`{name}` is in another service; write `{{address@SERVICE}}`");

@@ -42,9 +42,18 @@ pub(super) struct StartedFault<'a> {
     pub step: &'a FaultStep,
     /// The fault, with nodes in place of the step's names. `fault.fault` is its kind.
     pub fault: ScheduledFault,
-    /// True if the fault still waits to be healed.
+    /// True if the fault is held, and no step has healed it yet. In contrast, `step.is_held()`
+    /// stays true after the heal.
     pub is_held: bool,
+    /// The time at which the fault was in place, or else at which it was started.
     pub began: Instant,
+}
+
+impl StartedFault<'_> {
+    /// Returns whether the fault has `--at`, and so runs in the background.
+    fn is_timed(&self) -> bool {
+        self.step.at.is_some()
+    }
 }
 
 impl<'a, S: Stage> Round<'a, S> {
@@ -69,14 +78,14 @@ impl<'a, S: Stage> Round<'a, S> {
             self.add_fault(id, position, step, part);
         }
         for index in first..self.faults.len() {
-            self.await_installation(index).await?;
+            self.await_fault(index).await?;
         }
         Ok(())
     }
 
     /// Waits until a fault is in place, and until it is over if it has a length. Fails if a fault
     /// that is not optional has left out one of its targets.
-    async fn await_installation(&mut self, index: usize) -> Result<(), Miss> {
+    async fn await_fault(&mut self, index: usize) -> Result<(), Miss> {
         let StartedFault { id, step, .. } = self.faults[index];
         if !self.stage.await_in_place(id).await {
             self.release(index);
@@ -99,6 +108,7 @@ impl<'a, S: Stage> Round<'a, S> {
         }
     }
 
+    /// Waits until the contract allows this fault, for at most the recovery limit.
     async fn await_room_for(&self, fault: &ScheduledFault) -> Result<(), Miss> {
         if await_true(self.stage.recovery_limit(), || self.has_room_for(fault)).await {
             return Ok(());
@@ -111,7 +121,9 @@ impl<'a, S: Stage> Round<'a, S> {
         let mut needed = planned_nodes(fault, self.node_count());
         // A fault that claims its nodes, such as a kill, needs them running and free of other such
         // faults. A partition does not.
-        needed.retain(|_| fault.fault.claims_nodes());
+        if !fault.fault.claims_nodes() {
+            needed.clear();
+        }
 
         let is_free = |node: &Node| self.stage.is_running(*node) && !self.is_returning(*node);
         let can_begin = || needed.iter().all(is_free) && self.has_room_for(fault);
@@ -126,6 +138,7 @@ impl<'a, S: Stage> Round<'a, S> {
         self.stage.allows(together.cloned().collect())
     }
 
+    /// Leaves out a fault that could not begin in time, and remembers it for a later `heal`.
     fn skip(&mut self, position: usize, step: &'a FaultStep, fault: ScheduledFault) {
         self.stage.note_skip(position);
         for part in split_for_heals(fault, self.steps, position, self.node_count()) {
@@ -144,6 +157,7 @@ impl<'a, S: Stage> Round<'a, S> {
         if self.held().next().is_none() {
             return self.stage.await_end(id).await;
         }
+        // A kill is over only when its node has restarted, which takes time too.
         if step.kind().ends_processes() {
             limit += self.stage.recovery_limit();
         }
@@ -179,6 +193,7 @@ impl<'a, S: Stage> Round<'a, S> {
         });
     }
 
+    /// Takes a `heal` step: releases the held faults that `filter` selects.
     pub(super) fn heal(&mut self, filter: &FaultFilter) -> Result<(), Miss> {
         let mut parts = self.held_parts();
         parts.extend(self.skipped.iter().cloned());
@@ -208,6 +223,8 @@ impl<'a, S: Stage> Round<'a, S> {
             self.release(held.index);
         }
 
+        // Wait for the faults that have a length. Cut one short if the round's deadline comes
+        // first.
         let mut result = Ok(());
         for fault in self.faults.iter().filter(|it| !it.step.is_held()) {
             if let Err(miss) =
@@ -228,12 +245,11 @@ impl<'a, S: Stage> Round<'a, S> {
     /// Fails if a required fault had no effect. Timed faults may get in each other's way, so one
     /// effect among them is enough.
     pub(super) fn require_effects(&self) -> Result<(), MissedStep> {
-        let mut timed = self.faults.iter().filter(|it| it.step.at.is_some());
+        let mut timed = self.faults.iter().filter(|it| it.is_timed());
         let has_timed_effect = timed.any(|it| self.has_effect(it.id));
 
         for fault in &self.faults {
-            let is_timed = fault.step.at.is_some();
-            let is_excused = fault.step.order.is_optional || (is_timed && has_timed_effect);
+            let is_excused = fault.step.order.is_optional || (fault.is_timed() && has_timed_effect);
             if let Some(report) = self.stage.report(fault.id)
                 && !report.effective
                 && !is_excused
@@ -272,10 +288,7 @@ impl<'a, S: Stage> Round<'a, S> {
     pub(super) fn away(&self) -> Vec<Node> {
         // Only held and timed faults can be in place between two steps. Any other fault has been
         // healed by a `heal` step, or within its own step.
-        let in_place = self
-            .faults
-            .iter()
-            .filter(|it| it.is_held || it.step.at.is_some());
+        let in_place = self.faults.iter().filter(|it| it.is_held || it.is_timed());
         let mut topology = self.topology_of(in_place);
 
         // Add the nodes that are down for any other reason.
@@ -312,7 +325,8 @@ impl<'a, S: Stage> Round<'a, S> {
         let mut healed = self
             .faults
             .iter()
-            .filter(|it| !it.is_held && it.step.at.is_none());
+            .filter(|it| !it.is_held && !it.is_timed());
+        // `nodes_under` is empty once the nemesis has verified the heal.
         healed.any(|it| it.fault.fault.claims_nodes() && self.nodes_under(it.id).contains(&node))
     }
 

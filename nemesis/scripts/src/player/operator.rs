@@ -8,10 +8,16 @@
 //! start n3
 //! ```
 //!
-//! A wrong output of an `expect` is a possible violation. Any other failure is only a `Miss`: the
-//! round has not tested what it should, and does not count. `Miss::Goal` holds the reason as text.
+//! A step can go wrong in two ways:
 //!
-//! The `Stage` is the interface to the cluster. It is *broken* once the run has found a problem.
+//! - An `expect` prints a wrong output. That is a possible violation, which is stored in
+//!   `Round::unmet`, and ends the round.
+//! - A step fails in any other way. That is only a `Miss`: the round has not tested what it should,
+//!   and does not count. `Miss::Goal` holds the reason as text.
+//!
+//! `self.stage` is the interface to the cluster. The stage is *broken* once the run has found a
+//! problem, which ends all retries and waits for nodes. `self.names` resolves the script's
+//! names for nodes, such as `old` above.
 
 use std::time::Duration;
 
@@ -27,12 +33,24 @@ use crate::start_step::StartStep;
 /// The pause before a command is retried. Each try starts a program.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A command that keeps running while the later steps of the round are played.
 pub(super) struct BackgroundCommand {
+    /// The id that `begin_command` has returned.
     id: usize,
     /// The index of the command's step in the script.
     position: usize,
     node: Node,
     is_optional: bool,
+}
+
+/// A command for which no try has succeeded.
+struct FailedCommand {
+    /// The outcome of the last try.
+    outcome: CommandOutcome,
+    /// True if some try did not exit with 0. That try may have timed out only because the host was
+    /// overloaded, which the verdict takes into account. If every try exited with 0 and printed a
+    /// wrong output, a slow host is no excuse.
+    has_failed_try: bool,
 }
 
 impl<S: Stage> Round<'_, S> {
@@ -45,7 +63,7 @@ impl<S: Stage> Round<'_, S> {
         for node in self.names.nodes(&step.nodes).map_err(Miss::Goal)? {
             let command = self.names.command_at(node, step).map_err(Miss::Goal)?;
             if step.within.is_none() {
-                self.await_return(node).await;
+                self.await_ready(node).await;
             }
             // Stop after a failed `expect` or another problem, which further commands could hide.
             if self.has_found_problem() {
@@ -70,11 +88,11 @@ impl<S: Stage> Round<'_, S> {
 
     /// Waits until a node that is starting is ready, so that a command with a single try does not
     /// race with the start.
-    async fn await_return(&mut self, node: Node) {
+    async fn await_ready(&mut self, node: Node) {
         let deadline = Instant::now() + self.stage.recovery_limit();
         while Instant::now() < deadline && !self.stage.is_broken() {
-            // A node is returning after the heal of its fault, and starting after its very first
-            // start.
+            // A node that is not ready yet is *returning* if its fault was healed, and *starting*
+            // if it has never run before.
             if !self.is_returning(node) && !self.stage.operator().is_starting(node).await {
                 return;
             }
@@ -82,9 +100,15 @@ impl<S: Stage> Round<'_, S> {
         }
     }
 
+    /// Runs a command for one node, and decides whether its failure is a possible violation, a
+    /// miss, or allowed by `--optional`.
     async fn run_at(&mut self, node: Node, step: &CommandStep) -> Result<(), Miss> {
         let began = Instant::now();
-        let Err((outcome, has_failed_try)) = self.try_until_success(node, step).await else {
+        let Err(FailedCommand {
+            outcome,
+            has_failed_try,
+        }) = self.try_until_success(node, step).await
+        else {
             return Ok(());
         };
 
@@ -114,18 +138,18 @@ impl<S: Stage> Round<'_, S> {
         Err(describe_failure(node, &outcome))
     }
 
-    /// Retries a command for the time of `--within`. The error has the outcome of the last try, and
-    /// whether any try failed to exit with 0. Only then can an overloaded host excuse a wrong
-    /// output.
+    /// Retries a command for the time of `--within`. Without that flag, there is a single try.
     async fn try_until_success(
         &mut self,
         node: Node,
         step: &CommandStep,
-    ) -> Result<(), (CommandOutcome, bool)> {
+    ) -> Result<(), FailedCommand> {
         let deadline = Instant::now() + step.within.unwrap_or_default();
         let mut has_failed_try = false;
         loop {
-            // The last try must have time for a response too.
+            // A try may take until the deadline. But one that begins just before the deadline still
+            // gets the time of a client's request. A single try gets the time that the system has
+            // to recover from a fault.
             let limit = match step.within {
                 Some(_) => self.stage.request_limit().max(deadline - Instant::now()),
                 None => self.stage.recovery_limit(),
@@ -138,7 +162,10 @@ impl<S: Stage> Round<'_, S> {
 
             has_failed_try |= outcome.end != CommandEnd::Succeeded;
             if Instant::now() >= deadline || self.stage.is_broken() {
-                return Err((outcome, has_failed_try));
+                return Err(FailedCommand {
+                    outcome,
+                    has_failed_try,
+                });
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -155,6 +182,7 @@ impl<S: Stage> Round<'_, S> {
                 .end_command(command.id, Duration::ZERO)
                 .await;
             if matches!(outcome.end, CommandEnd::Failed(_)) && !command.is_optional {
+                // Report the first failure, but go on to stop the other commands.
                 result = result.and(Err(MissedStep {
                     position: command.position,
                     miss: describe_failure(command.node, &outcome),
@@ -164,10 +192,11 @@ impl<S: Stage> Round<'_, S> {
         result
     }
 
-    /// Starts nodes and waits for their processes, but not until they are ready, which may need the
-    /// next step.
+    /// Starts nodes, and waits until their processes run. Does not wait until they are ready: a
+    /// node may need a later step for that, such as the start of its peers.
     pub(super) async fn start_nodes(&mut self, step: &StartStep) -> Result<(), Miss> {
-        // Pair each node with the fault that keeps it down. A node that has never run has none.
+        // Pair each node with the unhealed (*held*) fault that keeps it down. A node that has never
+        // run has none, and `prepare_start` starts it.
         let nodes = step
             .find_nodes(&self.held_parts(), &self.unstarted, &self.names)
             .map_err(Miss::Goal)?;
@@ -184,7 +213,7 @@ impl<S: Stage> Round<'_, S> {
             self.unstarted.retain(|it| *it != node);
         }
 
-        // Healing the fault that took a node down restarts the node.
+        // The other nodes restart when their faults are healed, which `release` begins.
         for index in nodes.iter().filter_map(|(_, fault)| *fault) {
             self.release(index);
         }

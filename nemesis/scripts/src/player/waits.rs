@@ -1,4 +1,5 @@
-//! Plays the `await` steps of a scenario.
+//! Plays the `await` steps of a scenario, through the `Stage`, which is the interface to the
+//! cluster. A node is *away* if it is down, paused or cut off.
 //!
 //! | `await …` | waits until | usual limit |
 //! |---|---|---|
@@ -8,8 +9,8 @@
 //! | `responses` | half of the open requests have ended | short |
 //! | `write-traffic at db` | one of the nodes takes part in a write | short |
 //! | `send at old` | one of the nodes has sent data to another node | short |
-//! | `5000 keys`, `100 MB` | extra clients have written so much | twice long |
-//! | `catch-up at old` | the nodes are close behind the others | twice long |
+//! | `5000 keys`, `100 MB` | extra clients have written so much | 2 × long |
+//! | `catch-up at old` | the nodes are close behind the others | 2 × long |
 //! | `effect` | the latest fault has taken effect | short |
 //! | `survivors` | each node that the fault has spared serves | set by the stage |
 //! | `service` | the nodes that are not away have taken over | set by the stage |
@@ -20,9 +21,8 @@
 //! short one is the time in which every client sends another request (`request_limit`). `--within`
 //! replaces either. A wait that runs out is a `Miss`, and its round does not count.
 //!
-//! A node is *away* if it is down, paused or cut off. A *held* fault lasts until a later step heals
-//! it. The `Stage` is the interface to the cluster, and is *broken* once the run has found a
-//! problem.
+//! A *held* fault lasts until a later step heals it. The stage is
+//! *broken* once the run has found a problem, and some waits then give up early.
 
 use std::time::Duration;
 
@@ -42,15 +42,15 @@ const SEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 impl<S: Stage> Round<'_, S> {
     pub(super) async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
-        // Count only the nodes that stay away until a later step. `away()` would also count the
-        // nodes that return by themselves.
-        let mut away = self.held_away();
+        // `at` has the nodes that the wait is about, and `excluded` those whose operations do not
+        // count. By default, the excluded nodes are those that stay away until a later step. A node
+        // that returns by itself is not excluded.
+        let mut excluded = self.held_away();
         let mut at = Vec::from_iter(1..=self.node_count());
-        // With `at`, only those nodes count, so treat all others as away.
         if let Some(list) = &wait.at {
             at = self.names.nodes(list).map_err(Miss::Goal)?;
             let all_nodes = self.order.nodes.iter().copied();
-            away = all_nodes.filter(|node| !at.contains(node)).collect();
+            excluded = all_nodes.filter(|node| !at.contains(node)).collect();
         }
 
         let (long, short) = (self.stage.recovery_limit(), self.stage.request_limit());
@@ -59,6 +59,7 @@ impl<S: Stage> Round<'_, S> {
         let (goal, usual_limit) = match wait.condition {
             Condition::Writes(count) => (Goal::Writes(count), long),
             Condition::Success => (Goal::AnySuccess, long),
+            // This condition always names a single node.
             Condition::Requests(count) => (Goal::RequestsAt(at[0], count), short),
             Condition::OpenWrite => {
                 let node_or_any = wait.at.as_ref().and(Some(at[0]));
@@ -73,7 +74,7 @@ impl<S: Stage> Round<'_, S> {
             // Ballast is data that only makes the system's state or log large.
             Condition::Ballast(ballast) => {
                 let limit = wait.within.unwrap_or(2 * long);
-                return self.stage.add_ballast(ballast, &away, limit).await;
+                return self.stage.add_ballast(ballast, &excluded, limit).await;
             }
             Condition::CatchUp => {
                 let limit = wait.within.unwrap_or(2 * long);
@@ -93,15 +94,15 @@ impl<S: Stage> Round<'_, S> {
         };
 
         let limit = wait.within.unwrap_or(usual_limit);
-        if self.stage.await_goal(goal, &away, limit).await {
+        if self.stage.await_goal(goal, &excluded, limit).await {
             return Ok(());
         }
         Err(Miss::Goal(match (goal, &wait.at) {
-            // The other nodes are not really away; their writes just do not count.
+            // `describe_miss` presents its nodes as away. Here, only `at` has excluded them.
             (Goal::Writes(_), Some(_)) => {
                 format!("{} at {}", goal.describe_miss(&[]), Targets::Nodes(at))
             }
-            _ => goal.describe_miss(&away),
+            _ => goal.describe_miss(&excluded),
         }))
     }
 
@@ -126,27 +127,28 @@ impl<S: Stage> Round<'_, S> {
     /// away, writes prove nothing, so another node must first report that it leads.
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
         let away = self.away();
-        // A wait with `--optional` neither insists on a change of leader, nor uses that change up.
+        // A wait with `--optional` does not require a new leader. It also keeps `former_leader`, so
+        // that a later wait can still require that node's replacement.
         if !wait.is_optional {
             let is_leader_reachable = away.is_empty() || self.are_only_followers(&away);
             if wait.condition == Condition::Failover && is_leader_reachable {
                 self.await_other_leader(wait, &away).await?;
             }
 
-            // Forget a leader that is away, so that one change of leader satisfies only one wait.
+            // A further `await failover` needs a further change of leader. So the present leader
+            // becomes the one to replace. If the last known one is away, its successor is unknown.
             self.leader.take_if(|leader| away.contains(leader));
             self.former_leader = self.leader;
         }
 
-        // If all held faults have the same targets, pass one on as `only_fault`. The stage then
-        // checks the contract's promise to survive it. No promise covers a fault together with
-        // nodes that have never run.
-        let mut held = self
-            .faults
-            .iter()
-            .filter(|it| it.is_held && self.unstarted.is_empty());
+        // If all held faults have the same targets, pass one on as `only_fault`. If the contract
+        // promises to survive that fault, the stage holds the system to the promise. But a node
+        // that has never run is missing in addition to those targets, and no promise covers both.
+        let have_all_started = self.unstarted.is_empty();
+        let mut held = self.faults.iter().filter(|it| it.is_held);
         let first = held.next().map(|it| &it.fault);
-        let only_fault = first.filter(|first| held.all(|it| it.fault.targets == first.targets));
+        let only_fault = first
+            .filter(|first| have_all_started && held.all(|it| it.fault.targets == first.targets));
         self.stage.await_failover(wait, &away, only_fault).await
     }
 
@@ -181,6 +183,7 @@ impl<S: Stage> Round<'_, S> {
 
     /// Waits for another node to lead. If the leader is not away, only that shows a failover.
     async fn await_other_leader(&mut self, wait: &Wait, away: &[Node]) -> Result<(), Miss> {
+        // Without a former leader, the caller comes here only if no node is away.
         let why =
             "no node is down, paused or cut off, and no leader is known from before the fault";
         let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
@@ -300,12 +303,12 @@ impl<S: Stage> Round<'_, S> {
             return result;
         }
 
-        // The weaker fault no longer counts for the round.
-        let mut weaker = self.faults.pop().expect("it was the latest");
+        // Heal the fault and remove it from the round. Then begin it again, with the new strength.
+        let mut retried = self.faults.pop().expect("it was the latest");
         self.stage.release(id);
-        self.await_end_of(id, weaker.step, limit).await;
-        weaker.fault.strength = wait.escalate;
-        self.start_fault(weaker.position, weaker.step, weaker.fault)
+        self.await_end_of(id, retried.step, limit).await;
+        retried.fault.strength = wait.escalate;
+        self.start_fault(retried.position, retried.step, retried.fault)
             .await?;
 
         let id = self.latest(&FaultFilter::default()).id;

@@ -21,7 +21,8 @@
 //! | `crash_with_callers` | its callers crash next |
 //! | `crash_after_error` | a node outside a cluster loses power after a failed write or sync |
 //!
-//! The last variant needs `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//! The last variant needs the fault `disk-error`, and a service with frequent writes or syncs that
+//! the harness intercepts.
 //!
 //! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
 //! its priority if time is short: `Basic`, then `Further`, then `Spare`.
@@ -49,11 +50,13 @@ const REPEATS_FOR: Duration = Duration::from_millis(1500);
 /// The wait for write traffic at a node. Even a worker that polls gets work in this time.
 const TRAFFIC_WITHIN: &str = "1s";
 
-/// The time for a caller to notice that the victim is gone, and to respond to its own clients.
-const NOTICE: &str = "60ms";
+/// The time between the crash of a victim and that of its callers. It is enough for a caller to
+/// notice that the victim is gone, and to respond to its own clients.
+const CALLERS_CRASH_AFTER: &str = "60ms";
 
 /// The time for which a node stays down. Workers try to reconnect within it.
 const DOWN_TIME: &str = "1s";
+
 /// The wait for a request. If the load is the user's test suite, it is executed repeatedly, with a
 /// pause in between. A small suite, or that pause, ends within this time.
 const REQUEST_WITHIN: &str = "3s";
@@ -69,8 +72,11 @@ const ERRORS_REPEAT_FOR: Duration = Duration::from_secs(8);
 /// ignores the error acknowledges more writes.
 const ERROR_UNTIL_CRASH: &str = "400ms";
 
-/// The calls that fail, in the order of the turns. A store has more places that write than places
-/// that sync.
+/// Makes a power loss come at a node's next sync.
+const NEXT_SYNC: u64 = 1;
+
+/// The calls that fail, in the order of the turns. Writes come twice, because a store has more
+/// places that write than places that sync.
 const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, FileAction::Write];
 
 /// Returns the attempts that fit the system. `allows(kind, n)` checks that the run has this kind of
@@ -78,7 +84,8 @@ const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, Fil
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
-        // Without a probe that finds the leader, only some crashes hit the node that has the work.
+        // Without a probe that finds the leader, only some crashes hit the node that has the work,
+        // so allow twice the time.
         let time = if service.is_cluster_without_probe() {
             2 * REPEATS_FOR
         } else {
@@ -87,9 +94,13 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         // True if the service's file calls are intercepted, so that a fault can wait for one.
         let has_trigger_points = service.can_aim();
 
-        // After kills, power losses are only a variant. They are even left for spare time in two
-        // cases. In a cluster, the other nodes hide what one has lost. Among several services, it
-        // is enough that the scenario `crash-at-call` cuts the power at trigger points.
+        // The plain form gets an attempt with kills, and one with power losses, as far as they are
+        // allowed. The first of these attempts is `Basic`. The second is `Further`, or only `Spare`
+        // if it adds little:
+        //
+        // - In a cluster, the other nodes hide what one has lost.
+        // - Among several services, it is enough that the scenario `crash-at-call` cuts the power
+        //   at trigger points.
         let is_covered_elsewhere = has_trigger_points && layout.is_composed();
         let second_rank = if service.is_cluster || is_covered_elsewhere {
             Rank::Spare
@@ -151,6 +162,7 @@ fn crash(script: &mut ScriptWriter<'_>) {
 /// anyway, because they must come back too.
 fn await_write_at(script: &mut ScriptWriter<'_>, nodes: &str) {
     steps!(script, "await open-write");
+    // `attempts` asks for this evidence if the system has several nodes.
     if script.attempt.evidence.is_some() {
         steps!(
             script,
@@ -185,15 +197,16 @@ fn crash_after_error(script: &mut ScriptWriter<'_>) {
         "disk-error {victim} --call {call} --error {error}",
         "hold {ERROR_UNTIL_CRASH}"
     );
-    script.crash(PowerLoss, &victim, 1);
+    script.crash(PowerLoss, &victim, NEXT_SYNC);
 }
 
 /// Keeps a node down until its callers have been refused. A quick restart is over before callers
 /// reconnect, and some pools never recover from a refusal.
 fn stay_down(script: &mut ScriptWriter<'_>) {
-    // Wait for idle callers first: `await responses` waits until half of the open requests have
-    // ended. A busy caller may exit and be restarted, which hides what an idle one does. `hold`
-    // waits until the kill has lasted its time.
+    // A busy caller may exit when the node dies, and be restarted with new connections. That would
+    // hide what an idle caller does. So first wait for the callers to become idle: `await
+    // responses` waits until half of the open requests have ended. `hold` waits until the kill has
+    // lasted its time.
     let victim = script.name_leader("victim");
     steps!(
         script,
@@ -202,7 +215,9 @@ fn stay_down(script: &mut ScriptWriter<'_>) {
         "hold {DOWN_TIME}"
     );
 
-    // The first request may only find a broken connection, and a suite may send one per execution.
+    // Keep the node down for two more requests. The first may only find that its old connection is
+    // broken, so that only the second is refused. Wait for each, because a test suite may send just
+    // one request in each execution.
     for _ in 0..2 {
         steps!(
             script,
@@ -217,7 +232,7 @@ fn stay_down(script: &mut ScriptWriter<'_>) {
 fn crash_together(script: &mut ScriptWriter<'_>) {
     let all = script.all_of(script.service());
     await_write_at(script, all);
-    script.crash(script.attempt.kind, all, 1);
+    script.crash(script.attempt.kind, all, NEXT_SYNC);
 }
 
 /// Crashes a node, which forgets the requests that it was working on. Then crashes its callers,
@@ -247,7 +262,7 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     steps!(
         script,
         "kill {victim} {trigger}",
-        "hold {NOTICE}",
+        "hold {CALLERS_CRASH_AFTER}",
         "kill {callers}"
     );
 }

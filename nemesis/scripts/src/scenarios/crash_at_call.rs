@@ -24,34 +24,36 @@ use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario::new("crash-at-call", attempts);
 
-/// The time for torn writes, for all nodes together. Only some power losses keep a part of their
-/// write.
-const TEARS_FOR: Duration = Duration::from_millis(1200);
-/// The time for crashes at rare calls, for all nodes together. A rare call comes every second or
-/// two under full load.
-const AIMS_FOR: Duration = Duration::from_secs(10);
+/// The time for which `tear_write` is repeated, divided among the nodes. It needs several turns,
+/// because only some power losses keep a part of their write.
+const TORN_WRITES_TIME: Duration = Duration::from_millis(1200);
+/// The time for which `at_rare_call` is repeated, divided among the nodes. A rare call comes every
+/// second or two under full load.
+const RARE_CALLS_TIME: Duration = Duration::from_secs(10);
 
 /// The minimum number of turns for a single node, so that it gets the most revealing crashes even
 /// on a slow host.
-const LONE_TURNS: usize = 4;
+const SINGLE_NODE_TURNS: usize = 4;
 
-/// The number of syncs between a rare call and a delayed crash. By then, a snapshot has replaced
-/// the log, and no later snapshot has yet covered up a mistake in that one.
-const AFTERWARDS: Option<u64> = Some(40);
+/// The number of syncs between a rare call and a delayed crash. By then, the new snapshot has
+/// replaced the log, so a recovery depends on it. And the next snapshot, which would hide a mistake
+/// in this one, has not come yet.
+const SYNCS_UNTIL_LATE_CRASH: Option<u64> = Some(40);
 
-/// The crashes at a rare call, the most revealing first. With a number, the crash comes that many
-/// syncs after the call.
+/// The crashes at a rare call, the most revealing first. With `None`, the crash comes at the call.
+/// With a number, the power fails that many syncs after it.
 const AT_RARE_CALLS: [(FileAction, Option<u64>); 8] = [
     (Write, None),
-    (Rename, AFTERWARDS),
+    (Rename, SYNCS_UNTIL_LATE_CRASH),
     (Rename, None),
-    (Create, AFTERWARDS),
+    (Create, SYNCS_UNTIL_LATE_CRASH),
     (Delete, Some(1)),
     (Delete, None),
     (Rename, Some(1)),
     (Create, None),
 ];
 
+/// Returns the variants to try at each service, or the reason why the system can have none.
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let nodes = layout.node_count() as u32;
 
@@ -63,11 +65,11 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             continue;
         }
         let attempt = |rank, script| Attempt::new(rank, position, PowerLoss, script);
-        attempts.push(attempt(Rank::Basic, tear_write).repeated_for(TEARS_FOR / nodes));
+        attempts.push(attempt(Rank::Basic, tear_write).repeated_for(TORN_WRITES_TIME / nodes));
         attempts.push(Attempt {
             evidence: Some(Evidence::RareCall),
-            turns: if nodes == 1 { LONE_TURNS } else { 1 },
-            ..attempt(Rank::Further, at_rare_call).repeated_for(AIMS_FOR / nodes)
+            turns: if nodes == 1 { SINGLE_NODE_TURNS } else { 1 },
+            ..attempt(Rank::Further, at_rare_call).repeated_for(RARE_CALLS_TIME / nodes)
         });
         if service.allows(Kill, 1) {
             attempts.push(attempt(Rank::Further, in_recovery));
@@ -76,6 +78,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, PowerLoss)
 }
 
+/// Cuts a node's power at one of its next five writes.
 fn tear_write(script: &mut ScriptWriter<'_>) {
     // `calls` are the file calls that the service has made so far. Without writes, the fault would
     // never find its trigger point.
@@ -90,10 +93,12 @@ fn tear_write(script: &mut ScriptWriter<'_>) {
     );
 }
 
+/// Crashes a node at or after a rare call. Each turn takes another entry of `AT_RARE_CALLS`.
 fn at_rare_call(script: &mut ScriptWriter<'_>) {
-    // List the crashes that this service offers, each as the value of `--after` with its flags, and
-    // the number of syncs until the crash. With `--or-rarest`, the saved steps also work on a
-    // version that writes to other files.
+    // List the crashes that this service offers. Each has its trigger point, which is the value of
+    // `--after` with its flags, and the number of syncs until the crash. With `--or-rarest`, the
+    // saved steps also work on a version of the system that names its files differently: if no file
+    // matches, later rounds wait at the files that get this call most rarely.
     let mut crashes = Vec::new();
     for (action, syncs_later) in AT_RARE_CALLS {
         if let Some(call) = find_rare_call(&script.calls, action) {
@@ -106,7 +111,7 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     // wait for its first snapshot. So turn 0 waits for the creation of any file.
     let is_alone = !script.layout.is_composed() && script.service().nodes.len() == 1;
     if crashes.is_empty() && is_alone && script.turn == 0 && !script.calls.is_empty() {
-        crashes.push((Create.to_string(), AFTERWARDS));
+        crashes.push((Create.to_string(), SYNCS_UNTIL_LATE_CRASH));
     }
     if crashes.is_empty() {
         return;
@@ -117,24 +122,24 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     // above, and must not skip the most revealing crash for that. So its turns 0, 1, 2, … take the
     // crashes 0, 0, 1, ….
     let index = script.turn.saturating_sub(usize::from(is_alone));
-    let (call, syncs_later) = &crashes[index % crashes.len()];
-    let mut call = call.clone();
+    let (trigger, syncs_later) = &crashes[index % crashes.len()];
+    let mut trigger = trigger.clone();
     if is_alone {
-        call += &format!(" --within {AIMS_FOR:?}");
+        trigger += &format!(" --within {RARE_CALLS_TIME:?}");
     }
     match syncs_later {
         // Prefer a kill. Unlike a power loss, it undoes no earlier call, such as one that has
         // emptied the file.
         None if script.service().allows(Kill, 1) => {
-            steps!(script, "kill {victim} --after {call} --for 0s")
+            steps!(script, "kill {victim} --after {trigger} --for 0s")
         }
         None => steps!(
             script,
-            "power-loss {victim} --after {call} --for {POWER_OFF}"
+            "power-loss {victim} --after {trigger} --for {POWER_OFF}"
         ),
         Some(sync) => steps!(
             script,
-            "power-loss {victim} --after {call} --sync {sync} --for {POWER_OFF}"
+            "power-loss {victim} --after {trigger} --sync {sync} --for {POWER_OFF}"
         ),
     }
 }
@@ -142,9 +147,9 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
 /// Returns the call of this kind to crash at: a rare one, or any creation, rename or deletion.
 /// `calls` has the rarest first.
 fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
-    let seen = calls.iter().find(|it| it.is_worth_a_crash(action));
-    if seen.is_some() || action != Write {
-        return seen;
+    let counted = calls.iter().find(|it| it.is_worth_a_crash(action));
+    if counted.is_some() || action != Write {
+        return counted;
     }
 
     // No rare write was counted. But if a fault came just as a file was created, the writes to that

@@ -90,10 +90,10 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempt.turns += usize::from(kind == Partition);
             attempts.push(attempt);
         }
-        // The next two variants are not for a system whose election timeout is known, which only
-        // that of a built-in system can be. Its timers are short, so `fail_over` itself wakes its
-        // paused leader alone.
-        let has_short_timers = layout.election_timeout.is_some();
+
+        // With short timers, the next two variants are left out. `fail_over` then lets a paused
+        // leader wake up alone, in place of the first of them.
+        let has_short_timers = has_short_timers(layout);
         if !has_short_timers
             && layout.has_workload
             && service.allows(Pause, 1)
@@ -131,6 +131,14 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Partition)
 }
 
+/// Returns whether the nodes' timers are known to be short. Only a built-in system can have a known
+/// election timeout, and its timers are short.
+fn has_short_timers(layout: &Layout) -> bool {
+    layout.election_timeout.is_some()
+}
+
+/// Returns whether the service allows the faults of `interrupt_election`, and has a known log line
+/// (`election_line`) with which a node announces that it has won.
 fn can_interrupt_election(service: &ServiceLayout) -> bool {
     // A partition holds packets back, and a system that survives that also survives late packets.
     // So `Delay` need not be among the service's kinds, as long as the contract does not limit it.
@@ -141,16 +149,17 @@ fn can_interrupt_election(service: &ServiceLayout) -> bool {
     allows_faults && service.election_line.is_some() && service.nodes.len() >= SMALL_CLUSTER
 }
 
+/// Hits the leader with the attempt's kind of fault, until its successor has acknowledged writes
+/// and clients have asked the old leader again.
 fn fail_over(script: &mut ScriptWriter<'_>) {
     let kind = script.attempt.kind;
     let old = script.name_leader("old");
 
-    // A built-in system has short timers. Its leader gives up before its successor writes if it is
-    // only cut off, and as soon as it hears of the successor if it is only paused. So do both, and
-    // let it wake up alone.
-    let wakes_alone = kind == Pause
-        && script.layout.election_timeout.is_some()
-        && script.service().allows(Partition, 1);
+    // The old leader must still believe that it leads after its successor has written. With short
+    // timers, neither fault alone achieves that. A leader that is cut off steps down too early. A
+    // leader that is paused hears of its successor as soon as it wakes up. So do both.
+    let wakes_alone =
+        kind == Pause && has_short_timers(script.layout) && script.service().allows(Partition, 1);
     if wakes_alone {
         steps!(script, "partition {old} --optional");
     }

@@ -1,5 +1,12 @@
-//! The shape and the contract of a system, as far as scenarios depend on them. A node is *away* if
-//! it is down, paused or cut off.
+//! The facts about a system and a run that the built-in scenarios depend on.
+//!
+//! A scenario is written for any system. Before a run, it looks at the `Layout` to find the
+//! services and faults with which it can be played. If there are none, it returns an `Obstacle`,
+//! which the report shows as the reason, such as "needs a cluster".
+//!
+//! Three things limit the faults. The run has a list of `kinds`. Each service and each edge has its
+//! own list of those that it may get. And a service's `budget` says on how many nodes its contract
+//! allows each kind. A node is *away* if it is down, paused or cut off.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,6 +18,7 @@ use tribunal_nemesis::{FaultKind, LogPattern, Node};
 
 #[derive(Clone, Debug)]
 pub struct Layout {
+    /// The services. A plain cluster is a single one.
     pub services: Vec<ServiceLayout>,
     pub edges: Vec<EdgeLayout>,
     /// The kinds of fault that the run injects.
@@ -40,8 +48,11 @@ pub struct ServiceLayout {
     pub kinds: Vec<FaultKind>,
     /// The contract's limit for each kind of fault, as a number of nodes that may be away.
     pub budget: Budget,
-    /// The kinds whose limit does not count the nodes that other faults have taken away.
+    /// The kinds with a separate limit (`by-itself` in the contract). Usually, all nodes that are
+    /// away count against the limit of a kind. For these kinds, the nodes under other faults do
+    /// not.
     pub by_themselves: Vec<FaultKind>,
+    /// True if the run's clients send their requests to this service.
     pub has_clients: bool,
     /// True if the service's nodes work together, unlike the copies of a web server.
     pub is_cluster: bool,
@@ -64,7 +75,9 @@ pub struct ServiceLayout {
 pub struct EdgeLayout {
     /// The position of the service that responds.
     pub service: usize,
+    /// The target that means these connections in a schedule.
     pub targets: Targets,
+    /// The kinds of fault that the connections may get.
     pub kinds: Vec<FaultKind>,
 }
 
@@ -149,9 +162,11 @@ impl Layout {
         Ok(attempts)
     }
 
+    /// Returns the reason why a scenario found no place for this kind of fault. Suggests adding the
+    /// kind to `--faults` only if that could help: the run lacks it, and some contract allows it.
     pub fn obstacle_for(&self, kind: FaultKind) -> Obstacle {
-        let is_excluded = self.services.iter().all(|it| it.budget.of(kind) == 0);
-        if self.kinds.contains(&kind) || is_excluded {
+        let no_contract_allows = self.services.iter().all(|it| it.budget.of(kind) == 0);
+        if self.kinds.contains(&kind) || no_contract_allows {
             return Obstacle::CONTRACT;
         }
         Obstacle::NeedsFault(kind)
@@ -159,6 +174,7 @@ impl Layout {
 }
 
 impl ServiceLayout {
+    /// Returns whether this is a cluster whose nodes cannot be asked who leads.
     pub(super) fn is_cluster_without_probe(&self) -> bool {
         self.is_cluster && self.leader.is_none()
     }
@@ -177,9 +193,10 @@ impl ServiceLayout {
         self.allows(kind, self.nodes.len())
     }
 
-    /// Returns whether a node may get ready after this fault only while the others work. A fault
-    /// that ends a process erases its memory. If the contract has a separate limit for such a fault
-    /// (`by_themselves`), that suggests that nodes recover their state from each other.
+    /// Returns whether a node may need the other nodes to get ready again after this fault.
+    ///
+    /// This is a guess from the contract. A fault that ends a process erases its memory. A separate
+    /// limit for such a fault suggests that nodes recover their state from each other.
     pub(super) fn may_need_others_after(&self, kind: FaultKind) -> bool {
         kind.ends_processes() && self.by_themselves.contains(&kind)
     }
@@ -188,9 +205,12 @@ impl ServiceLayout {
         kinds.iter().copied().find(|kind| self.allows(*kind, away))
     }
 
-    /// Returns whether faults can wait for the service's file calls, which are intercepted only if
-    /// power losses are enabled. Such a fault begins whenever its call comes, so in a schedule it
-    /// may overlap any other fault. That could exceed any limit, so the contract must set none.
+    /// Returns whether faults can wait for a trigger point among the service's file operations.
+    /// That has two conditions:
+    ///
+    /// - The service may get power losses, because only then are its file operations intercepted.
+    /// - The contract allows each of its kinds on all nodes. A waiting fault begins whenever its
+    ///   trigger point comes, so it may overlap any other fault, and exceed any lower limit.
     pub(super) fn can_aim(&self) -> bool {
         let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
         self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)

@@ -1,6 +1,6 @@
 //! The scenario `quorum-swap`: one bare majority hands over to another. They share a single node,
-//! so everything depends on what that node remembers (Paxos Made Simple, §2.2). It crashes when it
-//! has just sent a message, and has not yet synced.
+//! so everything depends on what that node remembers (Paxos Made Simple, §2.2). That node crashes
+//! before it has synced. If it has acknowledged a write too early, the second majority loses it.
 //!
 //! The steps call the leader `head`, and divide five nodes like this:
 //!
@@ -12,10 +12,15 @@
 //! First `late` is killed, so only the first majority takes writes. Then `early` and `shared`
 //! crash, and `late` and `shared` come back. A `heal` step restarts a killed node.
 //!
-//! In a variant, a deposed leader is needed for the next majority, which must choose between two
-//! logs that end differently (Raft paper, §5.4.1).
+//! | variant | used if the service allows | tests |
+//! |---|---|---|
+//! | `swap_behind_slow_disk` | slow disks | the swap above, with the shared node's sync held up |
+//! | `swap_by_crash_at` | no slow disks | the same, with a crash at one of the shared node's outputs |
+//! | `bring_back_rival` | partitions | a majority that must choose between two logs that end differently (Raft paper, §5.4.1) |
 //!
-//! An `Attempt` tries one variant at one service, in rounds that are called *turns*.
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*. For each turn,
+//! the variant's function writes the steps. `script.name(NAME, CHOICE, EXCEPT)` adds a step that
+//! chooses nodes, such as `late = any 2 except head`.
 
 use std::time::Duration;
 
@@ -30,7 +35,8 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("quorum-swap", attempts)
 };
 
-/// The time for which an attempt is repeated. That gives about two more turns.
+/// The time for which an attempt is repeated after its minimum of turns. About two more fit into
+/// it.
 const REPEATS_FOR: Duration = Duration::from_millis(1700);
 
 /// The time within which the shared node crashes under load.
@@ -52,19 +58,21 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     clusters.retain(|(_, it)| it.leader.is_some() && it.spare_nodes == (it.nodes.len() - 1) / 2);
 
     let mut attempts = Vec::new();
-    for (position, service) in clusters {
+    for (service_index, service) in clusters {
         if service.allows_on_all(CrashAt) && service.allows_on_all(Kill) {
+            // The third argument of `Attempt::new` is the variant's main kind of fault.
             attempts.push(if service.allows_on_all(SlowDisk) {
                 Attempt {
                     turns: 4,
-                    ..Attempt::new(Rank::Basic, position, SlowDisk, swap_behind_slow_disk)
+                    ..Attempt::new(Rank::Basic, service_index, SlowDisk, swap_behind_slow_disk)
                 }
             } else {
-                Attempt::new(Rank::Basic, position, CrashAt, swap).repeated_for(REPEATS_FOR)
+                Attempt::new(Rank::Basic, service_index, CrashAt, swap_by_crash_at)
+                    .repeated_for(REPEATS_FOR)
             });
             if service.allows_on_all(Partition) {
                 attempts.push(
-                    Attempt::new(Rank::Basic, position, Kill, bring_back_rival)
+                    Attempt::new(Rank::Basic, service_index, Kill, bring_back_rival)
                         .repeated_for(REPEATS_FOR),
                 );
             }
@@ -96,6 +104,7 @@ fn name_minority(script: &mut ScriptWriter<'_>, name: &str, except: &str) -> Str
 /// queued behind that sync, in the node's memory. The kill is meant to lose those.
 fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
+    // The leader and a follower take turns as the shared node.
     let shared = if script.turn.is_multiple_of(2) {
         head
     } else {
@@ -118,12 +127,12 @@ fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
 
 /// Swaps the majorities on a host without disk faults, where only chance makes the shared node the
 /// slowest.
-fn swap(script: &mut ScriptWriter<'_>) {
+fn swap_by_crash_at(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
 
-    // The leader gets two turns of three. Its crash needs a response that leaves before its own
-    // write is durable (`early-answer`), which happens only when that write is slower than the
-    // followers' writes. A follower crashes just before it writes a record (`persist-asked`).
+    // A follower crashes just before it writes a record (`persist-asked`). The leader crashes at a
+    // response that leaves before its own write is durable (`early-answer`). That happens only when
+    // its write is slower than the followers', so the leader gets two turns of three.
     let (shared, output) = if script.turn.is_multiple_of(3) {
         (script.name("shared", "any", &[&head]), "persist-asked")
     } else {
@@ -144,7 +153,12 @@ fn swap(script: &mut ScriptWriter<'_>) {
 }
 
 /// Deposes the leader, and then makes it part of the next majority, with a log that ends
-/// differently.
+/// differently. With five nodes:
+///
+/// ```text
+///   the successor's majority         kept  kept  gone  gone
+///   the next majority           old  kept  kept
+/// ```
 fn bring_back_rival(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     // The nodes `kept` restart, and form the next majority with `old`. The nodes `gone` stay down.

@@ -41,8 +41,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 fn restart(script: &mut ScriptWriter<'_>) {
     let mut killed = services_for(script, Kill);
 
-    // A store may flush a write only when the next one comes. So for the second crash, `--quiet`
-    // pauses the clients, and one last write must survive the kill.
+    // A store may flush a write only when the next one comes, which a steady load would hide. So
+    // for the second crash, `--quiet` pauses the clients and makes one last write, which must
+    // survive the kill. If no service survives a kill of all nodes, this turn is like the first.
     if script.turn > 0 && !killed.is_empty() {
         let killed = killed.join(",");
         return steps!(script, "kill {killed} --for 0s --quiet");
@@ -54,8 +55,8 @@ fn restart(script: &mut ScriptWriter<'_>) {
     let [killed, unpowered] = [killed, unpowered].map(|services| services.join(","));
     steps!(script, "await open-write");
     if killed.is_empty() {
-        // The power fails at the next sync.
-        return script.crash(PowerLoss, &unpowered, 1);
+        let next_sync = 1;
+        return script.crash(PowerLoss, &unpowered, next_sync);
     }
 
     // With `--for`, the nodes of the first fault would restart before the second fault begins, and

@@ -46,8 +46,9 @@ const QUORUM_STALL: Duration = Duration::from_millis(1800);
 /// The lengths of a brief stall: from before the first timeout of the node's peers until after
 /// their last.
 const BRIEF_STALL_MS: Range<u64> = 300..1200;
-/// The time for brief stalls. A node has a transaction in the right phase only now and then, so
-/// this takes about twenty turns.
+
+/// The time for which brief stalls are repeated, which is about twenty turns. Many are needed,
+/// because only some of them catch a node in the middle of a commit.
 const BRIEF_STALLS_FOR: Duration = Duration::from_secs(10);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -67,7 +68,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
                 attempt(Rank::Further, stall_quorum)
             });
         } else if service.allows(Pause, 1) {
-            // Of several workers, only one may hold the lease or the job.
+            // A *worker* is a service that neither clients nor other services call. Perhaps only
+            // one of its nodes holds the lease or the job, so the stall has to find that node.
             let is_worker = !service.has_clients && service.callers.is_empty();
             let stall = attempt(Rank::Basic, stall_node);
             attempts.push(if is_worker {
@@ -96,6 +98,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Pause)
 }
 
+/// Pauses one node of a service while a write is under way, preferably its leader.
 fn stall_node(script: &mut ScriptWriter<'_>) {
     let victim = script.name_leader("victim");
     steps!(script, "await open-write");
@@ -147,16 +150,18 @@ fn stall_edge(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// Pauses all followers, and resumes only a bare majority at first. That majority needs the leader,
-/// so the writes that timed out there take effect after all.
+/// Pauses all followers, so that the leader's writes time out. Then resumes just enough of them to
+/// form a majority with the leader: two of the four followers in a cluster of five. That majority
+/// cannot do without the leader and its log, so the writes take effect after all.
 fn stall_quorum(script: &mut ScriptWriter<'_>) {
     let nodes = script.service().nodes.len();
-    let head = script.name_leader("head");
-    let needed = script.name("needed", &format!("any {}", nodes / 2), &[&head]);
+    let leader = script.name_leader("head");
+    let needed = script.name("needed", &format!("any {}", nodes / 2), &[&leader]);
     steps!(script, "pause {needed}");
 
-    if nodes > nodes / 2 + 1 {
-        let spare = script.name("spare", "all", &[&head, &needed]);
+    let majority = nodes / 2 + 1;
+    if nodes > majority {
+        let spare = script.name("spare", "all", &[&leader, &needed]);
         steps!(script, "pause {spare}");
     }
     script.outlast_timeouts(QUORUM_STALL);

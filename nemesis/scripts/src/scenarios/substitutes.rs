@@ -15,9 +15,9 @@ use super::{Layout, ServiceLayout};
 use crate::outline::Outline;
 use crate::{Script, Step};
 
-/// The chain of substitutes: each kind can replace the one before it. A node that is cut off keeps
-/// sending, and its messages may arrive after the heal. A paused node sends nothing, so it is more
-/// like a dead node.
+/// The chain of substitutes: each kind can replace the one before it. A pause comes before a
+/// partition, because a paused node sends nothing, like a dead one. A node that is cut off keeps
+/// sending, and its messages may arrive after the heal.
 const SUBSTITUTES: [FaultKind; 4] = [PowerLoss, Kill, Pause, Partition];
 
 /// A time that is longer than any script.
@@ -45,7 +45,8 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
 ///
 /// 1. Together with the faults that it overlaps, it hits more nodes than the contract allows.
 /// 2. The run does not inject its kind, for example because `--faults` leaves that out.
-/// 3. A later step heals it, but its node may not come back in time.
+/// 3. It ends a node that recovers its state from the other nodes, and a later step heals it. The
+///    node may not get ready at that step, because the others may have faults then.
 fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     // A dry run yields the faults, with made-up times that show which of them overlap.
     let script = Script::generated("", steps.to_vec());
@@ -53,11 +54,12 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
 
     let mut forbidden = Vec::new();
     for service in &layout.services {
-        let own = outline
+        // `positions` has the step of each of this service's `faults`.
+        let of_service = outline
             .faults
             .iter()
             .filter_map(|(position, fault)| Some((*position, as_seen_by(service, fault)?)));
-        let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = own.unzip();
+        let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = of_service.unzip();
 
         let nodes = service.nodes.len();
         // Case 1. A contract can give a kind a limit of its own, against which the nodes under
@@ -71,8 +73,7 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         forbidden.extend(indices.into_iter().map(|index| positions[index]));
 
         for (position, fault) in positions.into_iter().zip(&faults) {
-            // Case 3. A node that recovers its state from the other nodes may not get ready while
-            // they have faults.
+            // Case 3.
             if service.may_need_others_after(fault.fault) && is_healed_later(steps, position) {
                 forbidden.push(position);
             }
@@ -92,29 +93,29 @@ fn is_healed_later(steps: &[Step], position: usize) -> bool {
 /// Returns a fault as it counts against one service's contract: with only that service's nodes, and
 /// the time for which it counts.
 fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<ScheduledFault> {
-    let mut own = fault.within(&service.in_stack)?;
+    let mut counted = fault.within(&service.in_stack)?;
 
-    // Drop the trigger point. Later steps begin only when the fault is in place, so its wait causes
-    // no overlap with them.
-    own.after = None;
+    // A fault with a trigger point normally counts as if it could begin at any time. In a script,
+    // the later steps wait until it is in place, so drop the trigger point.
+    counted.after = None;
 
     // A node that recovers its state from the others may stay unready after its heal. A later kill
     // waits until the contract allows one more, and would wait for this node in vain. So count the
     // node for the whole round.
-    if service.may_need_others_after(own.fault) {
-        own.lasts = WHOLE_ROUND;
+    if service.may_need_others_after(counted.fault) {
+        counted.lasts = WHOLE_ROUND;
     }
-    Some(own)
+    Some(counted)
 }
 
-/// Returns the next substitute for a step's fault. Only a fault that lasts until its heal has one,
-/// because it does nothing but keep its nodes away.
+/// Returns the next substitute for a step's fault. Only a fault that lasts until its heal and
+/// has no trigger point has one, because it does nothing but keep its nodes away.
 fn substitute_for(step: &Step) -> Option<FaultKind> {
     let fault = step
         .fault()
         .filter(|it| it.is_held() && it.after.is_none())?;
-    let place = SUBSTITUTES.iter().position(|it| *it == fault.kind())?;
-    SUBSTITUTES.get(place + 1).copied()
+    let in_chain = SUBSTITUTES.iter().position(|it| *it == fault.kind())?;
+    SUBSTITUTES.get(in_chain + 1).copied()
 }
 
 /// Changes the kind of the fault at `position`, and of the step that heals it.

@@ -2,8 +2,15 @@
 //! is played. It has the facts that the run has learnt so far, and helpers that write steps as
 //! text.
 //!
-//! The writer is for one *attempt*, which tries a scenario at one service. The attempt's rounds are
-//! called *turns*. `Layout` describes the system's services and their contracts.
+//! The writer is for one round of an *attempt*, which tries a scenario at one service. The rounds
+//! of an attempt are numbered by their *turn*. `Layout` describes the system's services and their
+//! contracts. The macro `steps!` formats lines and adds them as steps. For example, `name_victim`
+//! and then `crash` can write:
+//!
+//! ```text
+//! victim = leader
+//! kill victim --for 0s
+//! ```
 
 use std::time::Duration;
 
@@ -16,17 +23,18 @@ use super::{Attempt, Layout, ServiceLayout};
 use crate::Step;
 use crate::names::is_taken;
 
-/// The length of a power loss. The power fails just before a sync, when the node has unsynced data.
-/// The fault waits half of this time for that sync, and a node under load syncs several times in
-/// that time.
+/// The length of a power loss. The power should fail just before a sync, when the node has unsynced
+/// data. The fault waits for that sync for up to half of this length. A node under load syncs
+/// several times in 80 ms.
 pub(super) const POWER_OFF: &str = "160ms";
 
-/// A wait for enough writes to change every key in use several times. A slow load gets a second for
-/// them.
+/// The condition of an `await` for enough writes to change every key in use several times. If the
+/// load is too slow for that, the round goes on after a second.
 pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 
-/// The number of file calls after which several requests are under way. Clients send requests at
-/// full speed while a fault waits for a call.
+/// The number of file calls that a fault should let pass to find a node busy. Clients switch to
+/// full speed when a fault begins to wait for a call. After this many calls, several requests are
+/// under way.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
 /// The election timeout that the scenarios' times are made for. They shrink for a system that is
@@ -45,6 +53,7 @@ pub struct ScriptWriter<'a> {
     /// The longest failover of the run so far, or `None` until it has seen one.
     pub longest_failover: Option<Duration>,
     pub rng: ChaCha8Rng,
+    /// The steps that have been written so far.
     pub steps: Vec<Step>,
 }
 
@@ -96,13 +105,13 @@ impl<'a> ScriptWriter<'a> {
     /// Adds a step that names some nodes of the service, and returns the word by which later steps
     /// refer to them. `name("victim", "any", &["old"])` adds `victim = any of db except old`, and
     /// returns `victim`. A service's only node needs no such step, so its own name is returned.
-    pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
+    pub(super) fn name(&mut self, wanted: &str, choice: &str, except: &[&str]) -> String {
         let service = self.service();
         if service.nodes.len() == 1 {
             return Targets::Nodes(service.nodes.clone()).to_string();
         }
 
-        let mut name = name.to_owned();
+        let mut name = wanted.to_owned();
         // Avoid the names of services, nodes and roles.
         while is_taken(&name) {
             name.push('_');
@@ -161,15 +170,16 @@ impl<'a> ScriptWriter<'a> {
         self.service().has_clients && self.layout.has_workload
     }
 
-    /// Adds a `hold` step, which waits until the latest fault has lasted `usual`. That time
-    /// outlasts the usual timeouts, and shrinks for a system with shorter ones.
+    /// Adds a `hold` step, which waits until the latest fault has lasted long enough for the nodes
+    /// to time out. `usual` is that time for `USUAL_ELECTION_TIMEOUT`. A system with half of that
+    /// timeout gets half of the time, but one with a longer timeout gets no more.
     pub(super) fn outlast_timeouts(&mut self, usual: Duration) {
-        let known = self
+        let timeout = self
             .layout
             .election_timeout
             .unwrap_or(USUAL_ELECTION_TIMEOUT)
             .min(USUAL_ELECTION_TIMEOUT);
-        let ms = usual.as_millis() * known.as_millis() / USUAL_ELECTION_TIMEOUT.as_millis();
+        let ms = usual.as_millis() * timeout.as_millis() / USUAL_ELECTION_TIMEOUT.as_millis();
         steps!(self, "hold {ms}ms");
     }
 

@@ -3,6 +3,15 @@
 //!
 //! A *call* is the link from a caller to the node that responds. An *edge* is a pair of services,
 //! such as `app->db`, and stands for all the calls between them.
+//!
+//! The faults `client-cut`, `late-answers` and `lost-answers` all go the same way:
+//!
+//! 1. `inject` or `inject_on_edge` finds the calls.
+//! 2. `run_fault` installs the fault, waits until traffic meets it, and heals it when that is due.
+//! 3. The function of step 1 checks that the heal has worked, and returns that as its `HealResult`.
+//!
+//! `Injection` is the fault in progress, and collects its report. `say` adds evidence in words,
+//! `fact` adds evidence for programs, and `because` records why something did not go as planned.
 
 use std::collections::BTreeMap;
 
@@ -17,76 +26,93 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy)]
 enum ClientFault<'a> {
+    /// `client-cut`.
     Cut,
     /// `late-answers` or `lost-answers`.
     OnAnswers(FaultKind, &'a AnswerOptions),
 }
 
-pub(super) async fn cut_off(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-    inject(it, nodes, ClientFault::Cut).await
+pub(super) async fn cut_off(injection: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+    inject(injection, nodes, ClientFault::Cut).await
 }
 
 pub(super) async fn hit_answers(
-    it: &mut Injection<'_>,
+    injection: &mut Injection<'_>,
     nodes: &[Node],
     options: AnswerOptions,
 ) -> HealResult {
-    inject(it, nodes, ClientFault::OnAnswers(it.report.fault, &options)).await
+    inject(
+        injection,
+        nodes,
+        ClientFault::OnAnswers(injection.report.fault, &options),
+    )
+    .await
 }
 
-async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) -> HealResult {
-    let network = it.cluster().network();
+/// Injects the fault between the clients and `nodes`, unless its target is an edge.
+async fn inject(
+    injection: &mut Injection<'_>,
+    nodes: &[Node],
+    fault: ClientFault<'_>,
+) -> HealResult {
+    let network = injection.cluster().network();
     let clients = network.clients().ok_or("clients do not use this network")?;
-    if let Targets::Edge(edge) = it.plan.targets.clone() {
-        return inject_on_edge(it, &edge, fault).await;
+    if let Targets::Edge(edge) = injection.plan.targets.clone() {
+        return inject_on_edge(injection, &edge, fault).await;
     }
 
     // Reserve the nodes for this fault. Nodes that another fault holds are left out.
-    let nodes = it.claim(nodes)?;
+    let nodes = injection.claim(nodes)?;
     // The harness's own polls must not count as the effect of the fault.
-    let polls = it.cluster().suspend_polls(&nodes).await;
-    let counts = hold(it, &calls_between(&[clients], &nodes), fault).await;
+    let polls = injection.cluster().suspend_polls(&nodes).await;
+    let counts = run_fault(injection, &calls_between(&[clients], &nodes), fault).await;
     drop(polls);
 
     if counts.iter().all(|count| *count == 0) {
         // Add to the report the reason why the fault had no effect.
-        it.because(explain_no_match(fault).unwrap_or("no client talked to its nodes".to_owned()));
+        injection
+            .because(explain_no_match(fault).unwrap_or("no client talked to its nodes".to_owned()));
     }
-    Ok(are_ready(it, &nodes).await)
+    Ok(are_ready(injection, &nodes).await)
 }
 
 /// Injects the fault between two services, and reports the calls that it affected.
 async fn inject_on_edge(
-    it: &mut Injection<'_>,
+    injection: &mut Injection<'_>,
     edge: &ServiceEdge,
     fault: ClientFault<'_>,
 ) -> HealResult {
     let (callers, callees) = edge.ends()?;
     let calls = calls_between(&callers, &callees);
 
-    it.begin_on(vec![edge.to_string()]);
-    let counts = hold(it, &calls, fault).await;
+    injection.begin_on(vec![edge.to_string()]);
+    let counts = run_fault(injection, &calls, fault).await;
 
     let affected = calls.iter().zip(counts).filter(|(_, count)| *count > 0);
     let affected = affected.map(|(call, count)| (call.to_string(), Value::Int(count as i64)));
     let affected: BTreeMap<String, Value> = affected.collect();
     if affected.is_empty() {
-        it.because(explain_idle_edge(
-            it.cluster().network(),
+        injection.because(explain_idle_edge(
+            injection.cluster().network(),
             edge,
             &calls,
             fault,
         ));
     }
-    it.fact(LINKS, Value::Map(affected));
+    injection.fact(LINKS, Value::Map(affected));
 
     // Only the links are checked. A caller that stays broken has a bug, which must not be reported
     // as a failed heal. If a link is cut now, another fault did that and will heal it.
-    let links: Vec<Link> = calls.iter().flat_map(|it| [*it, answers_to(*it)]).collect();
-    let probes = it.core.probe(&links).await;
-    let is_healed = probes.iter().all(|it| it.carried() || it.stopped());
+    let links: Vec<Link> = calls
+        .iter()
+        .flat_map(|call| [*call, reverse(*call)])
+        .collect();
+    let probes = injection.core.probe(&links).await;
+    let is_healed = probes
+        .iter()
+        .all(|probe| probe.carried() || probe.stopped());
     if !is_healed {
-        it.because("a link does not carry data");
+        injection.because("a link does not carry data");
     }
     Ok(is_healed)
 }
@@ -105,12 +131,8 @@ fn explain_idle_edge(
 
     let observed = Vec::from_iter(network.observed_calls().iter().map(|call| call.link));
     let is_used = calls.iter().any(|call| observed.contains(call));
-    // Connections exist only in the opposite direction, so the edge was probably written backwards.
-    if !is_used
-        && calls
-            .iter()
-            .any(|call| observed.contains(&answers_to(*call)))
-    {
+    let is_used_backwards = calls.iter().any(|call| observed.contains(&reverse(*call)));
+    if !is_used && is_used_backwards {
         return format!(
             "{caller} never connects to {callee}; name the caller first, as in {callee}->{caller}"
         );
@@ -140,7 +162,7 @@ fn calls_between(callers: &[Node], callees: &[Node]) -> Vec<Link> {
 }
 
 /// Returns the reverse link of `call`, which carries the responses.
-fn answers_to(call: Link) -> Link {
+fn reverse(call: Link) -> Link {
     Link {
         from: call.to,
         to: call.from,
@@ -150,37 +172,46 @@ fn answers_to(call: Link) -> Link {
 /// Returns the links that a fault changes between a caller and the node that responds.
 fn links_of(call: Link, fault: ClientFault<'_>) -> Vec<Link> {
     match fault {
-        ClientFault::Cut => vec![answers_to(call), call],
-        ClientFault::OnAnswers(..) => vec![answers_to(call)],
+        ClientFault::Cut => vec![reverse(call), call],
+        ClientFault::OnAnswers(..) => vec![reverse(call)],
     }
 }
 
-/// Installs any of the three faults, holds it in place for its time, and heals it. Returns the
+/// Installs a fault, keeps it in place for its time, and heals it. Returns the
 /// number of affected bytes or packets for each of `calls`.
-async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault<'_>) -> Vec<u64> {
-    let network = it.cluster().network();
-    let links: Vec<Link> = calls.iter().flat_map(|it| links_of(*it, fault)).collect();
-    let of_link = |link: Link| match fault {
+async fn run_fault(
+    injection: &mut Injection<'_>,
+    calls: &[Link],
+    fault: ClientFault<'_>,
+) -> Vec<u64> {
+    let network = injection.cluster().network();
+    let links: Vec<Link> = calls
+        .iter()
+        .flat_map(|call| links_of(*call, fault))
+        .collect();
+    let count_on_link = |link: Link| match fault {
         ClientFault::Cut => network.counters(link).bytes_held,
         ClientFault::OnAnswers(kind, _) => network.treated_answers(link, kind),
     };
-    let of_call = |call: &Link| links_of(*call, fault).into_iter().map(of_link).sum();
-    let count = || -> Vec<u64> { calls.iter().map(of_call).collect() };
+    let count_on_call = |call: &Link| links_of(*call, fault).into_iter().map(count_on_link).sum();
+    let count = || -> Vec<u64> { calls.iter().map(count_on_call).collect() };
 
     // The counters include earlier faults, so only their growth is evidence.
     let before = count();
     if let Err(error) = install(network, &links, fault) {
-        it.mark_unsure(error.to_string());
+        injection.mark_unsure(error.to_string());
     }
-    it.poll_until(POLL_INTERVAL, || count() != before).await;
-    it.took_effect(count() != before);
+    injection
+        .poll_until(POLL_INTERVAL, || count() != before)
+        .await;
+    injection.took_effect(count() != before);
 
-    it.await_heal().await;
+    injection.await_heal().await;
     heal(network, &links, fault);
 
     let counts = count().into_iter().zip(before);
     let counts: Vec<u64> = counts.map(|(after, before)| after - before).collect();
-    report_effect(it, fault, counts.iter().sum());
+    report_effect(injection, fault, counts.iter().sum());
     counts
 }
 
@@ -208,10 +239,10 @@ fn heal(network: &dyn Network, links: &[Link], fault: ClientFault<'_>) {
 }
 
 /// Adds `count` to the report: held bytes for a cut, and otherwise affected responses or packets.
-fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
+fn report_effect(injection: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
     let ClientFault::OnAnswers(kind, AnswerOptions { filter, .. }) = fault else {
-        it.say(format!("{count} bytes held"));
-        return it.fact("bytes_held", count as i64);
+        injection.say(format!("{count} bytes held"));
+        return injection.fact("bytes_held", count as i64);
     };
 
     let mut words = count.to_string();
@@ -226,19 +257,19 @@ fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
     if let Some(pattern) = &filter.to {
         words += &format!(", to requests with `{pattern}`");
     }
-    it.say(words);
-    it.fact("packets", count as i64);
+    injection.say(words);
+    injection.fact("packets", count as i64);
 }
 
 /// Waits until the nodes are reachable after the heal, and returns whether all of them are.
-async fn are_ready(it: &mut Injection<'_>, nodes: &[Node]) -> bool {
-    let (core, id) = (it.core, it.report.id);
-    let answers = nodes.iter().map(|node| core.await_reachable(id, *node));
+async fn are_ready(injection: &mut Injection<'_>, nodes: &[Node]) -> bool {
+    let (core, id) = (injection.core, injection.report.id);
+    let probes = nodes.iter().map(|node| core.await_reachable(id, *node));
 
     let mut is_healed = true;
-    for (node, answer) in nodes.iter().zip(join_all(answers).await) {
-        if let Err(why) = answer {
-            it.because(format!(
+    for (node, result) in nodes.iter().zip(join_all(probes).await) {
+        if let Err(why) = result {
+            injection.because(format!(
                 "{} is not ready after the heal: {why}",
                 node_name(*node)
             ));

@@ -3,6 +3,8 @@
 //! A preloaded library fakes each node's time of day, and counts how often the node reads it. The
 //! fault has taken effect once a node has read a wrong time.
 //!
+//! After the heal, the fault watches the same counts, to verify that the time is right again.
+//!
 //! `it` is the fault in progress. In its report, `say` adds evidence as text, `fact` adds it as
 //! data, and `because` explains a problem. `mark_unsure` also makes the outcome indeterminate.
 
@@ -23,15 +25,15 @@ struct SkewedClock {
     before: ClockReads,
 }
 
-/// The number of times that a node has read its clock, and how many of them returned a wrong time.
+/// The two totals of a `ClockReads`: how often a node has read its clock, and how many of those
+/// reads returned a wrong time.
 struct ReadCounts {
     all: u64,
     wrong: u64,
 }
 
 impl SkewedClock {
-    /// Returns whether the node has read a changed time.
-    fn was_read(&self) -> bool {
+    fn has_read_wrong_time(&self) -> bool {
         self.counts().wrong > 0
     }
 
@@ -60,16 +62,13 @@ pub(super) async fn inject(
         return Err("no target's clock could be changed".into());
     }
 
-    let nodes: Vec<Node> = clocks
-        .iter()
-        .map(|skewed_clock| skewed_clock.node)
-        .collect();
+    let nodes: Vec<Node> = clocks.iter().map(|target| target.node).collect();
     it.begin(&nodes);
-    for skewed_clock in &clocks {
-        set_clock(it, skewed_clock, Some(change));
+    for target in &clocks {
+        set_clock(it, target, Some(change));
     }
     await_skewed_reads(it, &clocks).await;
-    it.took_effect(clocks.iter().any(SkewedClock::was_read));
+    it.took_effect(clocks.iter().any(SkewedClock::has_read_wrong_time));
 
     core.until(it.heal_at).await;
     // The offsets can only be measured while the clocks are still wrong.
@@ -77,12 +76,12 @@ pub(super) async fn inject(
 
     it.begin_heal();
     let mut healed = true;
-    for skewed_clock in &clocks {
-        healed &= set_clock(it, skewed_clock, None);
+    for target in &clocks {
+        healed &= set_clock(it, target, None);
     }
     report_reads(it, &clocks);
-    for skewed_clock in &clocks {
-        healed &= verify_heal(it, skewed_clock).await;
+    for target in &clocks {
+        healed &= verify_heal(it, target).await;
     }
     // Release the clocks for other faults.
     core.lock().skewed.retain(|node| !nodes.contains(node));
@@ -92,13 +91,13 @@ pub(super) async fn inject(
 /// Waits until every node has read its changed clock, or until the heal is due.
 async fn await_skewed_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     let core = it.core;
-    while !clocks.iter().all(SkewedClock::was_read)
+    while !clocks.iter().all(SkewedClock::has_read_wrong_time)
         && Instant::now() < it.heal_at
         && !core.is_stopping()
     {
-        for skewed_clock in clocks {
+        for target in clocks {
             // The request makes the node read its clock.
-            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(skewed_clock.node)).await;
+            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(target.node)).await;
         }
         let next_poll = it.heal_at.min(Instant::now() + POLL_INTERVAL);
         core.until(next_poll).await;
@@ -127,14 +126,10 @@ fn claim_clocks(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<SkewedClock> {
 }
 
 /// Applies `change`, or restores the true time if it is `None`. Returns whether that succeeded.
-fn set_clock(
-    it: &mut Injection<'_>,
-    skewed_clock: &SkewedClock,
-    change: Option<ClockChange>,
-) -> bool {
-    let set = skewed_clock.clock.set(change);
+fn set_clock(it: &mut Injection<'_>, target: &SkewedClock, change: Option<ClockChange>) -> bool {
+    let set = target.clock.set(change);
     if let Err(error) = &set {
-        let name = node_name(skewed_clock.node);
+        let name = node_name(target.node);
         it.mark_unsure(format!("the clock of {name} could not be set: {error}"));
     }
     set.is_ok()
@@ -145,6 +140,7 @@ fn set_clock(
 async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     for SkewedClock { node, .. } in clocks {
         let time = it.cluster().time_of_day(*node);
+        // The limit for asking who leads suits any quick request.
         let quick_request_limit = it.core.limits.leader;
         if let Some(Some(shown)) = within(quick_request_limit, time).await {
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -160,13 +156,13 @@ async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
 /// Reports how often each process read a wrong time.
 fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     let mut wrong_reads_by_node = Vec::new();
-    for skewed_clock in clocks {
-        let name = node_name(skewed_clock.node);
+    for target in clocks {
+        let name = node_name(target.node);
         let ClockReads {
             moved: wrong_reads,
             by: by_process,
             ..
-        } = skewed_clock.reads();
+        } = target.reads();
         let processes = match by_process.len() {
             0 => {
                 it.because(format!("no process of {name} read the time"));
@@ -190,25 +186,26 @@ fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
 
 /// Waits until a node reads the time again, and gets only the correct time. Returns whether the
 /// clock counts as healed.
-async fn verify_heal(it: &mut Injection<'_>, skewed_clock: &SkewedClock) -> bool {
+async fn verify_heal(it: &mut Injection<'_>, target: &SkewedClock) -> bool {
     let deadline = Instant::now() + HEAL_TIMEOUT;
-    let mut before = skewed_clock.counts();
+    let mut baseline = target.counts();
     while Instant::now() < deadline {
         // This makes the node read its clock, if it can tell the time.
-        let _ = within(HEAL_TIMEOUT, it.cluster().time_of_day(skewed_clock.node)).await;
-        let now = skewed_clock.counts();
-        if now.wrong > before.wrong {
-            // A process may have started this read before the heal.
-            before = now;
-        } else if now.all > before.all {
+        let _ = within(HEAL_TIMEOUT, it.cluster().time_of_day(target.node)).await;
+        let now = target.counts();
+        if now.wrong > baseline.wrong {
+            // A process may have started this read before the heal. Count again from here.
+            baseline = now;
+        } else if now.all > baseline.all {
             return true;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    // A node that has not read its clock at all counts as healed.
-    let is_right = skewed_clock.counts().wrong == before.wrong;
+    // No correct read was seen in time. Some nodes rarely read their clock, so that still counts as
+    // healed, unless yet another wrong read has come.
+    let is_right = target.counts().wrong == baseline.wrong;
     if !is_right {
-        let name = node_name(skewed_clock.node);
+        let name = node_name(target.node);
         it.because(format!("{name} still reads a wrong time"));
     }
     is_right

@@ -8,6 +8,11 @@
 //! A command that failed may still have taken effect. So each command is repeated until it
 //! succeeds, and the node loses its data only when it is known to be removed.
 //!
+//! Another fault may be the reason why a command fails, so the time limit for the attempts starts
+//! again while another fault is active. Two faults that both just retry would then wait for each
+//! other forever. So a fault marks itself as *waiting* when an attempt fails, and waiting faults do
+//! not count as active. The nemesis keeps them in its set `answering`.
+//!
 //! The result is `Ok(true)` if the heal was verified, `Ok(false)` if not, and an error if the fault
 //! was skipped. `it.say`, `it.fact` and `it.because` add text, data and problems to the fault's
 //! report.
@@ -38,16 +43,16 @@ pub(super) async fn inject(
         Ok(done) => it.say(format!("{name} was removed: {done}")),
         Err(why) => {
             it.mark_unsure(why);
-            // Even if the node serves again, its membership is unknown, so the fault counts as not
-            // healed.
+            // The node may or may not have been removed, so leave its data alone, and only make
+            // sure that it runs. Its membership stays unknown, so the fault counts as not healed.
             start_and_join(it, changes, node).await;
             return Ok(false);
         }
     }
     // The node is removed, so the fault has had its effect.
     it.took_effect(true);
-    // After a failed attempt, `repeat` has put this fault into `answering`, the set of faults that
-    // only wait. The node now stays removed, so other faults must count this one as active again.
+    // A failed attempt may have marked this fault as waiting. It is active while the node stays
+    // out.
     core.lock().answering.remove(&id);
     core.until(it.timing.heal_at()).await;
 
@@ -80,12 +85,12 @@ fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
         return Err(format!("{} is under another fault", node_name(node)));
     }
 
-    let stay = others(core, node);
-    let up = stay.iter().filter(|it| core.is_healthy(**it)).count();
-    if 2 * up <= stay.len() {
-        let (name, stay) = (node_name(node), stay.len());
+    let remaining = others(core, node);
+    let up = remaining.iter().filter(|it| core.is_healthy(**it)).count();
+    if 2 * up <= remaining.len() {
+        let (name, count) = (node_name(node), remaining.len());
         return Err(format!(
-            "without {name}, only {up} of {stay} members would be up"
+            "without {name}, only {up} of {count} members would be up"
         ));
     }
     Ok(())
@@ -143,9 +148,8 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
     joined.is_ok()
 }
 
-/// Repeats an attempt until it succeeds or the time limit passes. The limit starts again as long as
-/// other faults are active, since they may be why it fails. A failure also marks the fault `id` as
-/// only waiting, so that two waiting faults do not extend each other's limits forever.
+/// Repeats an attempt of the fault `id` until it succeeds or the time limit passes. `attempt` gets
+/// the number of earlier attempts.
 async fn repeat<'a, T>(
     core: &NemesisCore,
     id: u64,
@@ -158,7 +162,8 @@ async fn repeat<'a, T>(
             Ok(done) => return Ok(done),
             Err(why) => why,
         };
-        if core.mark_waiting_and_check_others(id) {
+        let is_other_fault_active = core.mark_waiting_and_check_others(id);
+        if is_other_fault_active {
             deadline = Instant::now() + limit;
         }
         if Instant::now() >= deadline {

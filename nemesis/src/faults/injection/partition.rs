@@ -16,8 +16,11 @@ use crate::schedule::{NodePair, plural};
 
 pub(super) mod heal;
 
-/// Cuts the links between `side` and all other nodes. If `side` is a bridge, cuts those between the
-/// halves that it connects.
+/// Carries out one partition: cuts the links, probes them, waits until the heal is due, judges the
+/// effect, heals the links, and verifies that they carry data again.
+///
+/// `side` has the fault's targets. Usually they are cut off from all other nodes. Depending on
+/// `options.links`, they may instead be a bridge, or the nodes of a ring.
 pub(super) async fn inject(
     it: &mut Injection<'_>,
     side: &[Node],
@@ -41,10 +44,10 @@ pub(super) async fn inject(
     let before: Vec<Counters> = count().collect();
     // Register the links, so that the heal of another partition knows that they are still cut.
     let claim = CutClaim::new(core, it.report.id, &links);
-    let mut cut = Vec::new();
+    let mut cut_links = Vec::new();
     for link in &links {
         match network.cut(*link, how) {
-            Ok(()) => cut.push(*link),
+            Ok(()) => cut_links.push(*link),
             Err(error) => it.mark_unsure(error.to_string()),
         }
     }
@@ -54,14 +57,14 @@ pub(super) async fn inject(
 
     it.await_heal().await;
     // The traffic on each link since the cut began, which includes what the cut has kept back.
-    let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
-    judge_effect(it, how, &stopped, &kept);
+    let traffic: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
+    judge_effect(it, how, &stopped, &traffic);
     if matches!(options.links, CutLinks::AcrossRing | CutLinks::Listed(_)) {
         let names: Vec<String> = links.iter().map(Link::to_string).collect();
         it.say(format!("cut: {}", names.join(", ")));
     }
 
-    for link in cut {
+    for link in cut_links {
         if let Err(error) = network.heal(link, how) {
             it.because(error.to_string());
         }
@@ -71,13 +74,16 @@ pub(super) async fn inject(
     Ok(heal::verify(it, &links).await)
 }
 
-/// Decides whether the cut took effect, and records the evidence. A link counts as cut if its probe
-/// or other traffic was stopped. All links must be cut, and some traffic must have been stopped,
-/// because nodes may reach each other in other ways.
-fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
+/// Decides whether the cut took effect, and records the evidence. `stopped` says for each
+/// link whether its probe was stopped, and `traffic` has its counters.
+///
+/// Every link must show the cut, by its probe or by other traffic. The nodes must also have sent
+/// something into the cut. Otherwise they may have reached each other in a way that it did not
+/// cover.
+fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], traffic: &[Counters]) {
     let links = stopped.len();
     let probes = stopped.iter().filter(|stopped| **stopped).count();
-    let sum = |of: fn(&Counters) -> u64| kept.iter().map(of).sum::<u64>();
+    let sum = |of: fn(&Counters) -> u64| traffic.iter().map(of).sum::<u64>();
     let bytes = sum(|link| link.bytes_held);
     let streams = sum(|link| link.streams_held);
     let resets = sum(|link| link.connections_reset);
@@ -96,21 +102,23 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
 
     let shown_cut = stopped
         .iter()
-        .zip(kept)
+        .zip(traffic)
         .filter(|(stopped, link)| **stopped || link.streams_held + link.connections_reset > 0);
-    let cut = shown_cut.count();
+    let confirmed = shown_cut.count();
     // Bytes that are still held count too: another partition may have held them first.
     let has_traffic = bytes + streams + resets + sum(|link| link.bytes_held_now) > 0;
-    if cut < links {
-        let whole = links - cut;
-        it.because(format!("{whole} of {links} links show no sign of the cut"));
+    if confirmed < links {
+        let unconfirmed = links - confirmed;
+        it.because(format!(
+            "{unconfirmed} of {links} links show no sign of the cut"
+        ));
     } else if !has_traffic {
         it.because("no node sent anything over the cut links");
         // `FaultReport::has_met_quiet_links` reads this fact.
         it.fact(QUIET_LINKS, links as i64);
     }
 
-    it.report.effective = cut == links && has_traffic;
+    it.report.effective = confirmed == links && has_traffic;
     // This result overrides the earlier one, which rested only on the probes.
     if !it.report.effective {
         it.report.times.effective_ns = None;
@@ -143,8 +151,8 @@ fn links_across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     links.collect()
 }
 
-/// Returns the links between the two halves that a bridge connects. A cut in one direction affects
-/// the first half.
+/// Returns the links between the two halves that a bridge connects. For a cut in one direction,
+/// such as `Cut::Out`, the first half counts as the target.
 fn beside_bridge(bridge: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     let is_bridge = |node: &Node| bridge.contains(node);
     let others: Vec<Node> = nodes.iter().copied().filter(|n| !is_bridge(n)).collect();

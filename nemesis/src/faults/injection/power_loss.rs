@@ -9,10 +9,19 @@
 //! The harness intercepts the nodes' file calls, and *holds* the fatal one: the node stays blocked
 //! in it until the kill.
 //!
-//! A fault with a trigger point (`it.plan.after`) gets here while its node is already held at that
-//! point. If the point is a write, the power fails in that write, unless the fault names a later
-//! sync. If it is a creation, rename or deletion, the node is usually in the middle of a snapshot
-//! or a compaction, and the power fails at a later sync.
+//! A fault with a trigger point (`--after`) gets here while its node is already held at that point.
+//! The flags decide when the power fails:
+//!
+//! | flags | the power fails |
+//! |---|---|
+//! | `--sync 3` | at the third sync |
+//! | `--after write:5` | in the fifth write itself |
+//! | `--after write:5 --sync 3` | at the third sync after that write |
+//! | `--after` a creation, rename or deletion | at a later sync; the node is usually in the middle of a snapshot or a compaction |
+//! | none, in a step of a scenario or in `tribunal fault` | at once |
+//!
+//! `it` is the fault in progress. In its report, `say` adds evidence as text, `fact` adds it as
+//! data, and `because` explains a problem.
 
 use std::sync::Arc;
 
@@ -48,15 +57,15 @@ pub(super) async fn inject(
     options: PowerLossOptions,
 ) -> HealResult {
     let (nodes, disks) = it.claim_disks(nodes)?;
-    let mut moment = None;
-    // `ordinal` is the number of the sync or write at which the power fails. With 0, it fails at
-    // once.
-    if options.ordinal > 0 {
+    // `ordinal` is the number of the fatal sync or write, or 0 if the power fails at once.
+    let waits_for_call = options.ordinal > 0;
+    let mut when_it_failed = None;
+    if waits_for_call {
         // Sometimes start one of the system's maintenance commands, such as a compaction, for the
         // power loss to interrupt.
         it.begin_maintenance(&nodes).await;
         write_during_name_change(it).await;
-        moment = Some(await_call(it, &disks, options).await);
+        when_it_failed = Some(await_call(it, &disks, options).await);
     }
 
     // Silence the nodes before the kill, so that their peers see no closed connections.
@@ -64,16 +73,17 @@ pub(super) async fn inject(
     // A disk error may already have ended some of the nodes.
     let alive = Vec::from_iter(nodes.iter().copied().filter(|node| !is_down(it, *node)));
     it.kill(&alive).await;
-    if let Some(moment) = moment {
-        it.say(moment);
+    if let Some(when_it_failed) = when_it_failed {
+        it.say(when_it_failed);
     }
 
-    // `tribunal fault`, which users call from their own tests, sets the ordinal to 0. Such a test
-    // must see the same loss each time, so it loses all unsynced data.
-    let extent = if options.ordinal == 0 {
-        LossExtent::All
-    } else {
+    // A power loss that comes at once may be ordered by a user's test, with `tribunal fault`. Such
+    // a test must see the same loss each time, so it loses all unsynced data, and not a random
+    // part.
+    let extent = if waits_for_call {
         LossExtent::Drawn
+    } else {
+        LossExtent::All
     };
     let mut is_effective = false;
     for (node, disk) in disks {
@@ -82,7 +92,7 @@ pub(super) async fn inject(
         let mut loss = lose_power(it, node, disk, extent).await;
         // A power loss that waits for a sync assumes that the node stores data. If the data folder
         // has never changed, the files may be elsewhere, and nothing was tested.
-        if options.ordinal > 0 && !loss.has_changes {
+        if waits_for_call && !loss.has_changes {
             loss.untested
                 .get_or_insert("it has written nothing to its data folder".to_owned());
         }
@@ -136,7 +146,7 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
     // Give up after half of the remaining time, to leave time for the outage itself.
     let by = now + it.heal_at.saturating_duration_since(now) / 2;
     let name = tokio::select! {
-        (place, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => node_name(disks[place].0),
+        (position, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => node_name(disks[position].0),
         _ = it.core.until(by) => return format!("no target reached {call} {ordinal}"),
     };
 
@@ -177,6 +187,7 @@ async fn lose_power(
     let loss = tokio::task::spawn_blocking(move || disk.lose_power(extent, &mut rng)).await;
     let loss = loss.map_err(std::io::Error::from).flatten();
     loss.unwrap_or_else(|error| {
+        // The harness has failed halfway through changing the node's files.
         it.fact(SPOILT_DISK, node_name(node).as_str());
         untested(format!("its files could not be changed: {error}"))
     })
@@ -218,12 +229,12 @@ fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
     let Some(why) = loss.untested else {
         return true;
     };
-    let extent = if lost.is_empty() {
+    let how_far = if lost.is_empty() {
         "not"
     } else {
         "only partly"
     };
-    let why = format!("the disk of {name} was {extent} tested: {why}");
+    let why = format!("the disk of {name} was {how_far} tested: {why}");
     it.because(&why);
     it.fact(UNTESTED_DISKS, Value::List(vec![Value::Text(why)]));
     // A partial test counts if something was lost.

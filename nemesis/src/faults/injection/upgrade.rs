@@ -5,13 +5,16 @@ use super::*;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Returns whether the node is ready again, or the reason why the step was skipped.
+/// Returns whether the node is ready again after its restart. An error is the reason why the step
+/// was skipped.
 pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     let versions = it.cluster().version_changes();
     let versions = versions.ok_or("the system has no other version")?;
     await_turn(it, node).await?;
+    // This fails, for example, if the node is upgraded already and the system allows no rollback.
     versions.may_change(node)?;
 
+    // Reserve the node against other faults. `terminate` returns the nodes that have shut down.
     let nodes = it.claim(&[node])?;
     let is_down = !it.terminate(&nodes).await.is_empty();
     let changed = if is_down {
@@ -25,8 +28,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
             it.say(format!("{} now runs with {version}", node_name(node)));
             it.fact("version", &**version);
         }
-        // The version is not known to have changed, but the node was disturbed. So the report shows
-        // no effect, and an indeterminate outcome.
+        // The upgrade has failed. But the node has received SIGTERM, so the step cannot count as
+        // skipped. The report shows it as indeterminate, and without effect.
         Err(why) => it.mark_unsure(why),
     }
     it.took_effect(changed.is_ok());
@@ -36,13 +39,14 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
 /// Waits until the earlier upgrade steps are over and the node is under no other fault, as an
 /// operator would.
 ///
-/// A step is *late* if its planned time has passed meanwhile. The schedule has not planned for
-/// that, so a late step also waits for the faults on other nodes.
+/// The schedule keeps other faults clear of the step only at its planned time. A step is *late* if
+/// it is still waiting at its planned end. It could then overlap faults that were planned for
+/// later, so it also waits until no node is under a fault.
 async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static str> {
     let (core, id) = (it.core, it.report.id);
     let is_blocked = |is_late: bool| {
         let state = core.lock();
-        // `requested` has the upgrade steps that are due and not over, among other faults.
+        // `requested` has the faults that have asked for their turn and are not over, by id.
         let mut earlier = state.requested.range(..id);
         let has_earlier_step = earlier.any(|(_, kind)| *kind == FaultKind::Upgrade);
         // `claims` has the nodes that faults have reserved until their heal.
@@ -59,7 +63,8 @@ async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static s
     // the fault's task ends.
     core.lock().requested.insert(id, FaultKind::Upgrade);
     while is_blocked(Instant::now() > it.timing.end) {
-        if !core.until(Instant::now() + POLL_INTERVAL).await {
+        let may_keep_waiting = core.until(Instant::now() + POLL_INTERVAL).await;
+        if !may_keep_waiting {
             return Err("the load ended before it was this node's turn");
         }
     }

@@ -16,7 +16,8 @@
 //! | `page.rs` | the layout of the page |
 //! | `preload_support.rs` | detects programs that do not load the library |
 //!
-//! Monotonic clocks are untouched.
+//! The clock can *jump* by a fixed offset, *drift* at a wrong rate, or *strobe*, which switches an
+//! offset on and off every 20 ms. Monotonic clocks are untouched.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -51,8 +52,10 @@ const PRELOAD: &str = "LD_PRELOAD";
 /// The clock of one node. The clock is correct until it is [set](FakeClock::set).
 #[derive(Debug)]
 pub struct FakeClock {
+    /// This node's copy of the library.
     library: PathBuf,
-    path: PathBuf,
+    /// The file that the node's processes map as their page, and the harness's handle on it.
+    page_path: PathBuf,
     page: File,
 }
 
@@ -90,7 +93,7 @@ impl FakeClock {
         if LIBRARY.is_empty() {
             return Err(format!("this program cannot change clocks: {NO_LIBRARY}"));
         }
-        let (library, path) = (folder.join("clock.so"), folder.join("clock"));
+        let (library, page_path) = (folder.join("clock.so"), folder.join("clock"));
         // Spaces and colons both separate the libraries in `LD_PRELOAD`.
         if library.to_string_lossy().contains([' ', ':']) {
             return Err(format!(
@@ -99,15 +102,16 @@ impl FakeClock {
                 folder.display()
             ));
         }
-        let made = || -> io::Result<File> {
+        let write_files = || -> io::Result<File> {
             fs::write(&library, LIBRARY)?;
-            fs::write(&path, [0; page::BYTES])?;
-            File::options().read(true).write(true).open(&path)
+            fs::write(&page_path, [0; page::BYTES])?;
+            File::options().read(true).write(true).open(&page_path)
         };
-        let page = made().map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        let page = write_files()
+            .map_err(|error| format!("cannot write {}: {error}", page_path.display()))?;
         Ok(FakeClock {
             library,
-            path,
+            page_path,
             page,
         })
     }
@@ -116,39 +120,42 @@ impl FakeClock {
     pub fn give_to(&self, command: &mut Command) {
         // Keep the libraries that are already preloaded. The command's own setting overrides the
         // inherited one.
-        let given = command.get_envs().find(|(name, _)| *name == PRELOAD);
-        let given = given.map(|(_, value)| value.map(OsString::from));
-        let before = given.unwrap_or_else(|| std::env::var_os(PRELOAD));
-        let mut all = OsString::from(&self.library);
-        if let Some(before) = before.filter(|before| !before.is_empty()) {
-            all.push(":");
-            all.push(before);
+        let of_command = command.get_envs().find(|(name, _)| *name == PRELOAD);
+        let of_command = of_command.map(|(_, value)| value.map(OsString::from));
+        let others = of_command.unwrap_or_else(|| std::env::var_os(PRELOAD));
+        let mut libraries = OsString::from(&self.library);
+        if let Some(others) = others.filter(|others| !others.is_empty()) {
+            libraries.push(":");
+            libraries.push(others);
         }
-        command.env(PRELOAD, all).env(PAGE_VARIABLE, &self.path);
+        command
+            .env(PRELOAD, libraries)
+            .env(PAGE_VARIABLE, &self.page_path);
     }
 
     /// Changes the clock, or makes it correct again.
     pub fn set(&self, change: Option<ClockChange>) -> io::Result<()> {
         const MS: i64 = 1_000_000;
-        let (ahead, gain, sway) = match change {
+        let (jump_ns, drift_ppm, strobe_ns) = match change {
             None => (0, 0, 0),
             Some(ClockChange::Jump(ms)) => (ms * MS, 0, 0),
-            // The gain is in parts per million.
+            // One per cent is 10,000 parts per million.
             Some(ClockChange::Drift(percent)) => (0, i64::from(percent) * 10_000, 0),
             Some(ClockChange::Strobe(ms)) => (0, 0, i64::from(ms) * MS),
         };
+        // Drift and strobe count from now.
         let now = clock_gettime(ClockId::CLOCK_MONOTONIC)?;
         let since = now.tv_sec() * 1_000 * MS + now.tv_nsec();
         let version = self.read_word(page::VERSION)?;
         // The version is a sequence lock: while it is odd, readers retry.
         self.write_word(page::VERSION, version + 1)?;
-        for (place, value) in [
-            (page::AHEAD, ahead),
-            (page::GAIN, gain),
-            (page::SWAY, sway),
+        for (index, value) in [
+            (page::AHEAD, jump_ns),
+            (page::GAIN, drift_ppm),
+            (page::SWAY, strobe_ns),
             (page::SINCE, since),
         ] {
-            self.write_word(place, value as u64)?;
+            self.write_word(index, value as u64)?;
         }
         self.write_word(page::VERSION, version + 2)
     }
@@ -161,33 +168,33 @@ impl FakeClock {
         let words: Vec<u64> = words.map(|word| u64::from_ne_bytes(*word)).collect();
         // Each process has three words: its id, its reads and its wrong reads.
         let readers = words[page::READERS..].as_chunks::<3>().0.iter();
-        let mut seen = ClockReads::default();
+        let mut reads = ClockReads::default();
         for reader in readers.take(page::READERS_MAX) {
-            let moved = reader[page::SKEWED];
-            seen.told += reader[page::READS];
-            seen.moved += moved;
-            if moved > 0 {
-                seen.by.insert(reader[page::PID] as u32, moved);
+            let wrong_reads = reader[page::SKEWED];
+            reads.told += reader[page::READS];
+            reads.moved += wrong_reads;
+            if wrong_reads > 0 {
+                reads.by.insert(reader[page::PID] as u32, wrong_reads);
             }
         }
-        Ok(seen)
+        Ok(reads)
     }
 
-    fn read_word(&self, place: usize) -> io::Result<u64> {
+    fn read_word(&self, index: usize) -> io::Result<u64> {
         let mut word = [0; 8];
-        self.page.read_exact_at(&mut word, 8 * place as u64)?;
+        self.page.read_exact_at(&mut word, 8 * index as u64)?;
         Ok(u64::from_ne_bytes(word))
     }
 
-    fn write_word(&self, place: usize, word: u64) -> io::Result<()> {
+    fn write_word(&self, index: usize, word: u64) -> io::Result<()> {
         self.page
-            .write_all_at(&word.to_ne_bytes(), 8 * place as u64)
+            .write_all_at(&word.to_ne_bytes(), 8 * index as u64)
     }
 }
 
 impl Drop for FakeClock {
     fn drop(&mut self) {
-        for path in [&self.library, &self.path] {
+        for path in [&self.library, &self.page_path] {
             let _ = fs::remove_file(path);
         }
     }
@@ -195,24 +202,24 @@ impl Drop for FakeClock {
 
 /// Returns why the clocks of these programs cannot be changed, or `None` if they can.
 pub fn lacking(programs: &[PathBuf]) -> Option<String> {
-    // The result of the probe is the same for the whole run.
-    static LACKING: OnceLock<Option<String>> = OnceLock::new();
-    // Tests whether the library reaches a program on this host, which means that the program loads
-    // it.
-    let reached = || {
+    // One of the programs may be of a kind that does not load the library.
+    let problem_of_program = programs.iter().find_map(|program| why_no_preload(program));
+
+    // Or the library may not work on this host at all. One test of that is enough.
+    static PROBLEM_OF_HOST: OnceLock<Option<String>> = OnceLock::new();
+    let test_host = || {
         let folder = std::env::temp_dir().join(format!("tribunal-clock-{}", std::process::id()));
-        let made = fs::create_dir(&folder);
-        made.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
-        let tried = probe(&folder);
+        let created = fs::create_dir(&folder);
+        created.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        let result = test_with_date(&folder);
         let _ = fs::remove_dir(&folder);
-        tried
+        result
     };
-    let unreachable = programs.iter().find_map(|program| why_no_preload(program));
-    unreachable.or_else(|| LACKING.get_or_init(|| reached().err()).clone())
+    problem_of_program.or_else(|| PROBLEM_OF_HOST.get_or_init(|| test_host().err()).clone())
 }
 
 /// Changes the clock of `date` as a test, and returns the problem if that fails.
-fn probe(folder: &Path) -> Result<(), String> {
+fn test_with_date(folder: &Path) -> Result<(), String> {
     let clock = FakeClock::new(folder)?;
     let mut date = Command::new("date");
     clock.give_to(&mut date);
@@ -220,10 +227,11 @@ fn probe(folder: &Path) -> Result<(), String> {
     let result = clock
         .set(Some(hour))
         .and_then(|()| date.stdout(Stdio::null()).stderr(Stdio::piped()).output())
-        .and_then(|done| Ok((clock.seen()?.moved, done)));
+        .and_then(|output| Ok((clock.seen()?.moved, output)));
     match result {
-        Ok((0, done)) => {
-            let stderr = String::from_utf8_lossy(&done.stderr);
+        // No read returned a wrong time.
+        Ok((0, output)) => {
+            let stderr = String::from_utf8_lossy(&output.stderr);
             let stderr = stderr.lines().next().unwrap_or("it printed no error");
             Err(format!("`date` still showed the true time: {stderr}"))
         }

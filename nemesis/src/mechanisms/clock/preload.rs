@@ -2,8 +2,19 @@
 //! it, and the node's processes load it before the C library (`LD_PRELOAD`).
 //!
 //! The library shifts the time of day as described by the *page*: a file that the harness and the
-//! node's processes share in memory. `TRIBUNAL_CLOCK` has its path. A wait until a time of day
-//! still ends at the true time, and monotonic clocks are untouched.
+//! node's processes share in memory. `TRIBUNAL_CLOCK` has its path. Monotonic clocks are
+//! untouched.
+//!
+//! The library replaces two kinds of function. Suppose that the node's clock is an hour ahead, and
+//! the true time is 12:00:
+//!
+//! 1. Functions that read the time, such as `clock_gettime`, add the offset, and return 13:00.
+//! 2. Functions that wait until a time of day, such as `pthread_cond_timedwait`, subtract it. A
+//!    wait until 13:01 reaches the kernel as one until 12:01, so it takes a minute, as the node
+//!    expects.
+//!
+//! The file has the lookup of the C library's own functions (`RealFn`), then the access to the
+//! page, and then these two kinds.
 
 #![no_std]
 
@@ -65,30 +76,30 @@ unsafe extern "C" {
     ) -> c_int;
 }
 
-/// `RTLD_NEXT`, which looks a symbol up in the libraries that were loaded after this one.
-const NEXT: *mut c_void = -1_isize as *mut c_void;
+/// The handle that looks a symbol up in the libraries that were loaded after this one.
+const RTLD_NEXT: *mut c_void = -1_isize as *mut c_void;
 const READ_WRITE_CLOEXEC: c_int = 0o2 | 0o2_000_000;
-const MAY_READ_WRITE: c_int = 1 | 2;
-const SHARED: c_int = 1;
+const PROT_READ_WRITE: c_int = 1 | 2;
+const MAP_SHARED: c_int = 1;
 
-const REALTIME: c_int = 0;
-const MONOTONIC: c_int = 1;
-const ABSOLUTE: c_int = 1;
+const CLOCK_REALTIME: c_int = 0;
+const CLOCK_MONOTONIC: c_int = 1;
+const TIMER_ABSTIME: c_int = 1;
 /// The clocks that tell the time of day: real-time, coarse, alarm and TAI.
-const OF_DAY: [c_int; 4] = [REALTIME, 5, 8, 11];
+const OF_DAY: [c_int; 4] = [CLOCK_REALTIME, 5, 8, 11];
 
 const ENOSYS: c_int = 38;
 const SECOND: i64 = 1_000_000_000;
 
 #[cfg(target_arch = "x86_64")]
-const READ_CLOCK: c_long = 228;
+const SYS_CLOCK_GETTIME: c_long = 228;
 #[cfg(not(target_arch = "x86_64"))]
-const READ_CLOCK: c_long = 113;
+const SYS_CLOCK_GETTIME: c_long = 113;
 
 #[cfg(target_arch = "x86_64")]
-const FUTEX: c_long = 202;
+const SYS_FUTEX: c_long = 202;
 #[cfg(not(target_arch = "x86_64"))]
-const FUTEX: c_long = 98;
+const SYS_FUTEX: c_long = 98;
 
 /// A number of seconds that separates times of day from monotonic times: no host has been up this
 /// long.
@@ -96,7 +107,7 @@ const LONG_AGO: i64 = 1_000_000_000;
 
 /// The shared page, or null if the node has none.
 static PAGE: AtomicPtr<AtomicU64> = AtomicPtr::new(null_mut());
-/// This process's index on the page; 0 until it reads the clock.
+/// The index of this process's counters on the page, or 0 before its first read of the clock.
 static READER: AtomicUsize = AtomicUsize::new(0);
 
 /// Runs when the library is loaded, while there is only one thread.
@@ -125,7 +136,14 @@ extern "C" fn begin() {
         if file < 0 {
             return;
         }
-        let page = mmap(null_mut(), page::BYTES, MAY_READ_WRITE, SHARED, file, 0);
+        let page = mmap(
+            null_mut(),
+            page::BYTES,
+            PROT_READ_WRITE,
+            MAP_SHARED,
+            file,
+            0,
+        );
         close(file);
         if page as isize != -1 {
             PAGE.store(page.cast(), Relaxed);
@@ -141,11 +159,17 @@ extern "C" fn reset_reader() {
 
 /// The name and address of a function of the C library. The address is looked up at the start,
 /// because a look-up may allocate, and an allocator may ask for the time.
-struct RealFn(&'static CStr, AtomicPtr<c_void>);
+struct RealFn {
+    name: &'static CStr,
+    address: AtomicPtr<c_void>,
+}
 
 impl RealFn {
     const fn new(name: &'static CStr) -> RealFn {
-        RealFn(name, AtomicPtr::new(null_mut()))
+        RealFn {
+            name,
+            address: AtomicPtr::new(null_mut()),
+        }
     }
 
     fn find(&self) -> *mut c_void {
@@ -154,18 +178,18 @@ impl RealFn {
         //
         // SAFETY: the names are zero-terminated.
         let found = unsafe {
-            match dlvsym(NEXT, self.0.as_ptr(), c"GLIBC_2.3.2".as_ptr()) {
-                found if found.is_null() => dlsym(NEXT, self.0.as_ptr()),
+            match dlvsym(RTLD_NEXT, self.name.as_ptr(), c"GLIBC_2.3.2".as_ptr()) {
+                found if found.is_null() => dlsym(RTLD_NEXT, self.name.as_ptr()),
                 found => found,
             }
         };
-        self.1.store(found, Relaxed);
+        self.address.store(found, Relaxed);
         found
     }
 
     /// Returns the address, or `None` if the function does not exist or was not looked up yet.
     fn found(&self) -> Option<*mut c_void> {
-        let found = self.1.load(Relaxed);
+        let found = self.address.load(Relaxed);
         (!found.is_null()).then_some(found)
     }
 }
@@ -175,6 +199,7 @@ static CLOCK_NANOSLEEP: RealFn = RealFn::new(c"clock_nanosleep");
 static TIMERFD_SETTIME: RealFn = RealFn::new(c"timerfd_settime");
 static TIMER_SETTIME: RealFn = RealFn::new(c"timer_settime");
 
+/// Calls a `RealFn` that has the type after the colon. Gives `ENOSYS` if the C library lacks it.
 macro_rules! real {
     ($real:ident($($value:expr),*): $function:ty) => {
         match $real.found().unwrap_or_else(|| $real.find()) {
@@ -186,25 +211,28 @@ macro_rules! real {
 }
 
 /// Reads the true time of a clock.
-fn read(clock: c_int, time: *mut Timespec) -> c_int {
+fn read_true_time(clock: c_int, time: *mut Timespec) -> c_int {
     type Read = extern "C" fn(c_int, *mut Timespec) -> c_int;
     match CLOCK_GETTIME.found() {
         Some(_) => real!(CLOCK_GETTIME(clock, time): Read),
         // The real function is not known yet, and a look-up from here could recurse. Ask the
         // kernel.
-        None => raw_syscall(READ_CLOCK, [clock.into(), time as c_long, 0, 0, 0, 0]) as c_int,
+        None => raw_syscall(
+            SYS_CLOCK_GETTIME,
+            [clock.into(), time as c_long, 0, 0, 0, 0],
+        ) as c_int,
     }
 }
 
 /// Makes a system call without the C library. A negative result is an error.
 fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) -> c_long {
-    let done: c_long;
+    let result: c_long;
     // SAFETY: the arguments are those of a call that the program makes.
     unsafe {
         #[cfg(target_arch = "x86_64")]
         core::arch::asm!(
             "syscall",
-            inlateout("rax") number => done,
+            inlateout("rax") number => result,
             in("rdi") one,
             in("rsi") two,
             in("rdx") three,
@@ -219,7 +247,7 @@ fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) 
         core::arch::asm!(
             "svc 0",
             in("x8") number,
-            inlateout("x0") one => done,
+            inlateout("x0") one => result,
             in("x1") two,
             in("x2") three,
             in("x3") four,
@@ -228,13 +256,13 @@ fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) 
             options(nostack)
         );
     }
-    done
+    result
 }
 
 /// Returns the current offset of the time of day, in nanoseconds.
 fn ahead(words: *const AtomicU64) -> i64 {
     let mut now = ZERO;
-    read(MONOTONIC, &mut now);
+    read_true_time(CLOCK_MONOTONIC, &mut now);
     // SAFETY: the page covers all indices and is never unmapped.
     let word = |place: usize| unsafe { &*words.add(place) };
     loop {
@@ -251,7 +279,8 @@ fn ahead(words: *const AtomicU64) -> i64 {
             now,
         );
         fence(Acquire);
-        // Retry if the harness was writing the words in the meantime.
+        // This is a seqlock: the version is odd while the harness writes the words. Retry if it has
+        // written in the meantime.
         if version % 2 == 0 && word(page::VERSION).load(Relaxed) == version {
             return ahead;
         }
@@ -261,7 +290,7 @@ fn ahead(words: *const AtomicU64) -> i64 {
 
 /// Counts one read of the time in this process's slot on the page. The harness uses these counts as
 /// evidence that the fault had an effect.
-fn count(words: *const AtomicU64, is_skewed: bool) {
+fn count_read(words: *const AtomicU64, is_skewed: bool) {
     // SAFETY: the page covers all indices and is never unmapped.
     let word = |place: usize| unsafe { &*words.add(place) };
     let mut reader = READER.load(Relaxed);
@@ -289,23 +318,23 @@ fn add_nanos(time: Timespec, by: i64) -> Timespec {
 }
 
 /// Reads a time of day, adds the node's offset, and counts the read.
-fn of_day(clock: c_int, time: &mut Timespec) -> c_int {
-    let done = read(clock, time);
+fn read_shifted_time(clock: c_int, time: &mut Timespec) -> c_int {
+    let result = read_true_time(clock, time);
     let words = PAGE.load(Relaxed);
-    if done == 0 && !words.is_null() {
+    if result == 0 && !words.is_null() {
         let ahead = ahead(words);
         *time = add_nanos(*time, ahead);
-        count(words, ahead != 0);
+        count_read(words, ahead != 0);
     }
-    done
+    result
 }
 
 #[unsafe(no_mangle)]
 pub extern "C" fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_int {
     // SAFETY: the pointer belongs to the caller, and the C library would write to it too.
     match unsafe { time.as_mut() } {
-        Some(time) if OF_DAY.contains(&clock) => of_day(clock, time),
-        _ => read(clock, time),
+        Some(time) if OF_DAY.contains(&clock) => read_shifted_time(clock, time),
+        _ => read_true_time(clock, time),
     }
 }
 
@@ -319,17 +348,17 @@ pub extern "C" fn gettimeofday(time: *mut Timeval, zone: *mut c_void) -> c_int {
         }
         let Some(time) = time.as_mut() else { return 0 };
         let mut now = ZERO;
-        let done = of_day(REALTIME, &mut now);
+        let result = read_shifted_time(CLOCK_REALTIME, &mut now);
         time.seconds = now.seconds;
         time.microseconds = now.nanoseconds / 1_000;
-        done
+        result
     }
 }
 
 #[unsafe(no_mangle)]
 pub extern "C" fn time(time: *mut c_long) -> c_long {
     let mut now = ZERO;
-    of_day(REALTIME, &mut now);
+    read_shifted_time(CLOCK_REALTIME, &mut now);
     // SAFETY: the pointer belongs to the caller, and the C library would write to it too.
     if let Some(time) = unsafe { time.as_mut() } {
         *time = now.seconds as c_long;
@@ -342,12 +371,12 @@ pub extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int {
     const UTC: c_int = 1;
     // SAFETY: the pointer belongs to the caller, and the C library would write to it too.
     let time = unsafe { time.as_mut() }.filter(|_| base == UTC);
-    let done = time.map(|time| of_day(REALTIME, time));
-    if done == Some(0) { base } else { 0 }
+    let result = time.map(|time| read_shifted_time(CLOCK_REALTIME, time));
+    if result == Some(0) { base } else { 0 }
 }
 
 /// Converts a deadline of the node to the kernel's time.
-fn real_time(until: *const Timespec) -> Timespec {
+fn to_kernel_time(until: *const Timespec) -> Timespec {
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.
     let until = unsafe { *until };
     let words = PAGE.load(Relaxed);
@@ -372,8 +401,8 @@ macro_rules! waits {
 
         #[unsafe(no_mangle)]
         pub extern "C" fn $name($($value: $kind,)+ until: *const Timespec) -> $result {
-            let real_time = (!until.is_null()).then(|| real_time(until));
-            let until = real_time.as_ref().map_or(null(), from_ref);
+            let kernel_time = (!until.is_null()).then(|| to_kernel_time(until));
+            let until = kernel_time.as_ref().map_or(null(), from_ref);
             real!($real($($value,)+ until): extern "C" fn($($kind,)+ *const Timespec) -> $result)
         }
         )*
@@ -412,11 +441,13 @@ pub extern "C" fn syscall(
     five: c_long,
     six: c_long,
 ) -> c_long {
-    const BY_TIME_OF_DAY: c_long = 256;
+    const FUTEX_CLOCK_REALTIME: c_long = 256;
     // For a futex wait, `two` is the operation and `four` points to the deadline.
-    let is_until = number == FUTEX && two & BY_TIME_OF_DAY != 0 && four != 0;
-    let real_time = is_until.then(|| real_time(four as *const Timespec));
-    let four = real_time.as_ref().map_or(four, |it| from_ref(it) as c_long);
+    let has_deadline = number == SYS_FUTEX && two & FUTEX_CLOCK_REALTIME != 0 && four != 0;
+    let kernel_time = has_deadline.then(|| to_kernel_time(four as *const Timespec));
+    let four = kernel_time
+        .as_ref()
+        .map_or(four, |it| from_ref(it) as c_long);
     match raw_syscall(number, [one, two, three, four, five, six]) {
         // The kernel returns an error as a small negative number, which C callers expect in
         // `errno`.
@@ -425,7 +456,7 @@ pub extern "C" fn syscall(
             unsafe { *__errno_location() = -error as c_int };
             -1
         }
-        done => done,
+        result => result,
     }
 }
 
@@ -436,9 +467,9 @@ pub extern "C" fn clock_nanosleep(
     time: *const Timespec,
     left: *mut Timespec,
 ) -> c_int {
-    let is_until = flags & ABSOLUTE != 0 && !time.is_null();
-    let real_time = is_until.then(|| real_time(time));
-    let time = real_time.as_ref().map_or(time, from_ref);
+    let has_deadline = flags & TIMER_ABSTIME != 0 && !time.is_null();
+    let kernel_time = has_deadline.then(|| to_kernel_time(time));
+    let time = kernel_time.as_ref().map_or(time, from_ref);
     real!(CLOCK_NANOSLEEP(clock, flags, time, left):
         extern "C" fn(c_int, c_int, *const Timespec, *mut Timespec) -> c_int)
 }
@@ -453,8 +484,8 @@ macro_rules! timers {
             new: *const Itimerspec,
             old: *mut Itimerspec,
         ) -> c_int {
-            let real_time = real_timer(flags, new);
-            let new = real_time.as_ref().map_or(new, from_ref);
+            let kernel_time = to_kernel_timer(flags, new);
+            let new = kernel_time.as_ref().map_or(new, from_ref);
             real!($real(timer, flags, new, old):
                 extern "C" fn($timer, c_int, *const Itimerspec, *mut Itimerspec) -> c_int)
         }
@@ -468,13 +499,13 @@ timers! {
 
 /// Converts the setting of a timer to the kernel's time. Returns `None` unless the setting is an
 /// absolute time.
-fn real_timer(flags: c_int, new: *const Itimerspec) -> Option<Itimerspec> {
-    let is_until = flags & ABSOLUTE != 0 && !new.is_null();
+fn to_kernel_timer(flags: c_int, new: *const Itimerspec) -> Option<Itimerspec> {
+    let has_deadline = flags & TIMER_ABSTIME != 0 && !new.is_null();
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.
-    is_until.then(|| unsafe {
+    has_deadline.then(|| unsafe {
         Itimerspec {
             interval: (*new).interval,
-            value: real_time(&(*new).value),
+            value: to_kernel_time(&(*new).value),
         }
     })
 }

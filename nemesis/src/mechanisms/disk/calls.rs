@@ -1,5 +1,9 @@
-//! The file system calls that the harness intercepts, the filters by which faults select them, and
-//! look-ups of their files in `/proc`.
+//! Decides which of a node's file system calls a disk fault applies to, such as "writes to
+//! `wal/*`".
+//!
+//! The harness intercepts the node's calls, and describes each as a `FileCall` or a `NameChange`. A
+//! fault selects some of them with a `CallFilter` or with `AwaitedCalls`. A call gives only a file
+//! descriptor, so `OpenFile` looks up its path, size and position in `/proc`.
 
 use std::fs::{self, File, Metadata};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -32,11 +36,11 @@ pub(super) struct FileId {
 }
 
 impl FileId {
-    pub fn of(about: &Metadata) -> FileId {
+    pub fn of(metadata: &Metadata) -> FileId {
         FileId {
-            device: about.dev(),
-            inode: about.ino(),
-            created: about.created().ok(),
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            created: metadata.created().ok(),
         }
     }
 }
@@ -91,7 +95,8 @@ pub(crate) struct WriteCall {
 pub struct CallFilter {
     /// The kind of call.
     pub call: DiskCall,
-    /// True if only calls that make a file longer are affected.
+    /// True if only writes that need new space are affected: those that make a file longer, or fill
+    /// a hole in it.
     pub only_longer: bool,
     /// A pattern for the affected files. `None` selects all files.
     pub file: Option<Pattern>,
@@ -124,11 +129,11 @@ impl OpenFile {
     /// Returns the metadata of the file. A container's files are in an overlay file system, which
     /// puts their changes into an upper layer. For such a file, uses the copy in that layer.
     pub fn metadata(self) -> Option<Metadata> {
-        let seen = fs::metadata(self.proc_link()).ok()?;
-        if !seen.is_file() {
-            return Some(seen);
+        let through_proc = fs::metadata(self.proc_link()).ok()?;
+        if !through_proc.is_file() {
+            return Some(through_proc);
         }
-        Some(self.metadata_in_layer().unwrap_or(seen))
+        Some(self.metadata_in_layer().unwrap_or(through_proc))
     }
 
     /// Returns the metadata of the file's copy in the upper layer of an overlay, if it is in such a
@@ -144,9 +149,9 @@ impl OpenFile {
             }
 
             // Another thread may rename the file meanwhile.
-            let about = fs::metadata(outside).ok();
+            let metadata = fs::metadata(outside).ok();
             if fs::read_link(self.proc_link()).ok()? == inside {
-                return about;
+                return metadata;
             }
         }
     }
@@ -159,11 +164,13 @@ impl OpenFile {
 
     /// Returns whether a part of the range has no blocks on the disk yet.
     #[cfg(target_os = "linux")]
-    fn has_hole(self, about: &Metadata, from: u64, to: u64) -> bool {
+    fn has_hole(self, metadata: &Metadata, from: u64, to: u64) -> bool {
         use nix::unistd::{Whence, lseek};
 
-        // Space that `fallocate` has reserved is reported as a hole too, but it has its blocks.
-        if about.blocks() * 512 >= about.len() {
+        // Space that `fallocate` has reserved is reported as a hole too, but it has its blocks. So
+        // a file with enough blocks for its length has no real hole. `blocks` counts 512 bytes
+        // each.
+        if metadata.blocks() * 512 >= metadata.len() {
             return false;
         }
         let file = File::open(self.proc_link());
@@ -180,9 +187,9 @@ impl OpenFile {
 
     /// Returns the flags with which the file was opened, and the current position.
     pub fn flags_and_position(self) -> Option<(i32, u64)> {
-        let about = format!("/proc/{}/fdinfo/{}", self.process, self.number);
-        let about = fs::read_to_string(about).ok()?;
-        let field = |name: &str| about.lines().find_map(|line| line.strip_prefix(name));
+        let path = format!("/proc/{}/fdinfo/{}", self.process, self.number);
+        let info = fs::read_to_string(path).ok()?;
+        let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name));
         let flags = i32::from_str_radix(field("flags:")?.trim(), 8).ok()?;
         Some((flags, field("pos:")?.trim().parse().ok()?))
     }
@@ -204,17 +211,17 @@ impl WriteCall {
     /// Returns whether the write needs new space on the disk, because it extends the file or fills
     /// a hole.
     fn needs_room(self) -> bool {
-        let (Some(about), Some(place)) = (self.open.metadata(), self.offset()) else {
+        let (Some(metadata), Some(offset)) = (self.open.metadata(), self.offset()) else {
             return false;
         };
-        let end = place.saturating_add(self.length);
-        self.length > 0 && (end > about.len() || self.open.has_hole(&about, place, end))
+        let end = offset.saturating_add(self.length);
+        self.length > 0 && (end > metadata.len() || self.open.has_hole(&metadata, offset, end))
     }
 }
 
 impl CallFilter {
     /// Returns whether the filter selects every sync, even outside the data folder.
-    fn are_any_syncs(&self) -> bool {
+    fn selects_every_sync(&self) -> bool {
         // The default filter selects syncs, and has no file pattern.
         *self == CallFilter::default()
     }
@@ -232,11 +239,11 @@ impl CallFilter {
             (DiskCall::Read, FileCall::Read(open)) => open,
             _ => return false,
         };
-        if self.are_any_syncs() {
+        if self.selects_every_sync() {
             return true;
         }
 
-        is_named(&open.path().unwrap_or_default(), self.file.as_ref(), folder)
+        is_selected(&open.path().unwrap_or_default(), self.file.as_ref(), folder)
     }
 }
 
@@ -248,16 +255,18 @@ impl AwaitedCalls {
         }
     }
 
+    /// Returns whether this change of a name is among the awaited calls. `folder` is the node's
+    /// data folder.
     pub(super) fn include(&self, change: &NameChange, folder: &Path) -> bool {
         let AwaitedCalls::OnNames(action, files) = self else {
             return false;
         };
-        *action == change.action && is_named(&change.path, files.as_ref(), folder)
+        *action == change.action && is_selected(&change.path, files.as_ref(), folder)
     }
 }
 
 /// Returns whether a file is in `folder`, and matches the pattern if there is one.
-fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
+fn is_selected(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
     let Ok(name) = path.strip_prefix(folder) else {
         return false;
     };
@@ -283,7 +292,7 @@ mod tests {
         let files = ["/data/wal/0017", "/data/wal/tmp.17", "/data/wal/old/0017"];
         let matched = |pattern| {
             let pattern = Pattern::new(pattern).unwrap();
-            files.map(|file| is_named(Path::new(file), Some(&pattern), Path::new("/data")))
+            files.map(|file| is_selected(Path::new(file), Some(&pattern), Path::new("/data")))
         };
         assert_eq!(matched("wal/*"), [true, true, true]);
         assert_eq!(matched("kind:wal/*"), [true, false, false]);

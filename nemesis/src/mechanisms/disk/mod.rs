@@ -17,6 +17,13 @@
 //! - Any fault can have a call as its trigger point, as in `pause n1 --after write:3`. It then
 //!   *holds* that call back (`HeldCall`) until the fault is in place. Unlike with `Never`, the call
 //!   goes on afterwards, and follows the rule like any other.
+//!
+//! `answer` decides on each call. One thread answers all calls of a node, so it must never wait. A
+//! call that is held or delayed moves to a thread of its own, which calls `answer` again.
+//!
+//! The recorder is one of two kinds. In a run, each disk has its own undo log of the unsynced
+//! changes, called its *account*, from which `lose_power` works. `tribunal crashes` instead passes
+//! in one recorder for all nodes, which keeps every call.
 
 // Only Linux intercepts calls.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -85,10 +92,10 @@ pub(crate) enum CallReply {
     Wait(CallPhase),
 }
 
-/// The stage at which a call is decided. The first stage must not wait.
+/// The occasion on which `FaultyDisk::answer` sees a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallPhase {
-    /// The call has just arrived.
+    /// The call has just arrived, on the thread that answers all calls.
     First,
     /// The call has its own thread, which waits for the fault that holds it back.
     Held,
@@ -99,6 +106,7 @@ pub(crate) enum CallPhase {
 /// The disk of one node.
 #[derive(Debug)]
 pub struct FaultyDisk {
+    /// The node's data folder.
     data: PathBuf,
     /// The most frequent kind of call that is intercepted. The order is syncs, writes, reads, and
     /// each kind includes the earlier ones.
@@ -106,8 +114,9 @@ pub struct FaultyDisk {
     /// The counts of calls. If present, creations, renames and deletions are intercepted too.
     tally: Option<Mutex<CallTally>>,
     state: Mutex<DiskState>,
+    /// Wakes the held and delayed calls when `state` changes.
     changed: Condvar,
-    /// True once a process has reached the call that must never begin.
+    /// True once a process hangs in a call, under `DiskRule::Never`.
     reached: watch::Sender<bool>,
     /// The recorder for the calls that pass, if they are recorded.
     recorded: Option<RecordedNode>,
@@ -124,7 +133,9 @@ struct RecordedNode {
 #[derive(Debug)]
 pub(crate) struct HeldCall {
     disk: Arc<FaultyDisk>,
-    number: u64,
+    /// The key of this guard's entry in `DiskState::awaited`.
+    key: u64,
+    /// True once the node has made the call.
     reached: watch::Receiver<bool>,
 }
 
@@ -134,8 +145,8 @@ const HELD_MAX: Duration = Duration::from_secs(1);
 /// busy host.
 const SIGNAL_MAX: Duration = Duration::from_secs(10);
 
-/// The time that a sync takes before a crash. A response that does not wait for the sync reaches
-/// its client in the meantime.
+/// The simulated duration of a sync. The delay exposes a node that acknowledges a write without
+/// waiting for its sync: the response reaches the client, and a crash can still lose the write.
 pub(crate) const SYNC_TIME: Duration = Duration::from_millis(10);
 
 /// The node's use of io_uring and Linux AIO, whose writes and syncs cannot be intercepted.
@@ -151,8 +162,9 @@ enum AsyncIo {
 #[derive(Debug, Default)]
 struct DiskState {
     rule: DiskRule,
+    /// The calls to which `rule` applies.
     calls: CallFilter,
-    /// The number of calls that the filter has matched since the rule was set.
+    /// The number of calls that this filter has matched since the rule was set.
     matched: u64,
     /// The number of calls that were failed, delayed or blocked since the rule was set.
     affected: u64,
@@ -162,9 +174,9 @@ struct DiskState {
     /// The number of calls that have failed with `error`.
     failed: u64,
     async_io: AsyncIo,
-    /// Calls to hold back, by the number of the fault that waits for them.
+    /// The trigger points for which faults wait, with one entry for each `HeldCall`.
     awaited: BTreeMap<u64, AwaitedCall>,
-    /// The number of the latest entry in `awaited`.
+    /// The key of the latest entry in `awaited`.
     last_hold: u64,
     /// True while a call is held back for a fault.
     is_held: bool,
@@ -175,7 +187,7 @@ struct DiskState {
 #[derive(Debug)]
 struct CallError {
     calls: CallFilter,
-    number: i32,
+    errno: i32,
     is_once: bool,
 }
 
@@ -195,8 +207,8 @@ impl FaultyDisk {
     /// Creates the disk of a node with this data folder. Faults can affect the kind of call in
     /// `intercepts`, and the rarer kinds.
     ///
-    /// The disk keeps an *account*: a recording of only the unsynced changes, which a power loss
-    /// can discard. This slows a busy node down.
+    /// The disk keeps an *account*: an undo log of the unsynced changes, which a power loss can
+    /// discard. This slows a busy node down.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
         let recorder = Arc::new(CallRecorder::for_account(data.clone()));
         FaultyDisk {
@@ -274,14 +286,15 @@ impl FaultyDisk {
     pub fn set(&self, rule: DiskRule, calls: CallFilter) {
         let mut state = self.lock();
 
-        // The held call now follows this rule.
+        // If a call is held back, this rule is the fault that it waited for. Release the call, so
+        // that the rule applies to it.
         state.is_held = false;
 
         match rule {
             DiskRule::Fail { error, once } => {
                 state.error = Some(CallError {
                     calls: calls.clone(),
-                    number: error,
+                    errno: error,
                     is_once: once,
                 });
                 state.failed = 0;
@@ -361,9 +374,9 @@ impl FaultyDisk {
         is_withdrawn
     }
 
-    /// Decides on a request for io_uring or Linux AIO, whose writes cannot be intercepted. Most
-    /// programs use plain calls if it fails. `has_fallback` is true if the program is known to do
-    /// so.
+    /// Decides on a request for io_uring or Linux AIO, whose writes cannot be intercepted. If the
+    /// request fails, most programs fall back to plain calls, which can. `has_fallback` is true if
+    /// the request looks like that of a program that is known to do so.
     fn answer_async_setup(&self, has_fallback: bool) -> CallReply {
         let refuse = CallReply::Fail(libc::ENOSYS);
 
@@ -380,8 +393,8 @@ impl FaultyDisk {
             return refuse;
         }
 
-        // The program may need the call. Risk a refusal only for the account of a power loss, and
-        // note it, so that it can be withdrawn.
+        // The program may not start without the call. That risk is only worth taking if the account
+        // needs to see all writes. Note the refusal, so that `withdraw_refusal` can take it back.
         let keeps_account = self.recorded.is_some();
         if !keeps_account {
             return CallReply::Continue;
@@ -390,7 +403,7 @@ impl FaultyDisk {
         refuse
     }
 
-    /// Waits until a process has reached the call that must not begin.
+    /// Waits until a process hangs in a call, under `DiskRule::Never`.
     pub async fn reached(&self) {
         let mut reached = self.reached.subscribe();
         let _ = reached.wait_for(|reached| *reached).await;
@@ -400,17 +413,17 @@ impl FaultyDisk {
     pub(crate) fn hold(self: &Arc<Self>, calls: AwaitedCalls, count: u64) -> HeldCall {
         let mut state = self.lock();
         state.last_hold += 1;
-        let number = state.last_hold;
+        let key = state.last_hold;
         let (sender, reached) = watch::channel(false);
         let awaited = AwaitedCall {
             calls,
             left: count,
             reached: sender,
         };
-        state.awaited.insert(number, awaited);
+        state.awaited.insert(key, awaited);
         HeldCall {
             disk: Arc::clone(self),
-            number,
+            key,
             reached,
         }
     }
@@ -421,6 +434,7 @@ impl FaultyDisk {
         state.is_signal_due = state.is_held;
     }
 
+    /// Lets a held call go on.
     pub(crate) fn release(&self) {
         self.lock().is_held = false;
         self.changed.notify_all();
@@ -455,7 +469,7 @@ impl FaultyDisk {
     fn count_and_hold(&self, change: &NameChange) -> bool {
         self.add_to_tally(change.action, || Some(change.path.clone()));
         let mut state = self.lock();
-        state.count_call(|calls| calls.include(change, &self.data))
+        state.count_towards_triggers(|calls| calls.include(change, &self.data))
     }
 
     /// Counts a call in the data folder, if calls are counted. `path` is lazy, because it takes a
@@ -490,7 +504,7 @@ impl FaultyDisk {
                     let on_data = calls.on_data();
                     on_data.is_some_and(|calls| calls.matches(call, &self.data))
                 };
-                if state.count_call(is_included) {
+                if state.count_towards_triggers(is_included) {
                     return CallReply::Wait(CallPhase::Held);
                 }
                 if matches!(state.rule, DiskRule::Late(_)) && state.calls.matches(call, &self.data)
@@ -521,6 +535,7 @@ impl FaultyDisk {
         state.is_signal_due = false;
     }
 
+    /// Makes a call hang, fail, wait or pass, in that order of precedence.
     fn apply_rule(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
         let is_matched = state.rule != DiskRule::Done && state.calls.matches(call, &self.data);
         state.matched += u64::from(is_matched);
@@ -556,17 +571,18 @@ impl DiskState {
             return None;
         }
 
-        let number = error.number;
+        let errno = error.errno;
         if error.is_once {
             self.error = None;
         }
         self.failed += 1;
         self.affected += 1;
-        Some(number)
+        Some(errno)
     }
 
-    /// Counts a call for every waiting fault, and returns whether one of them waited for it.
-    fn count_call(&mut self, is_included: impl Fn(&AwaitedCalls) -> bool) -> bool {
+    /// Brings each waiting fault that `is_included` accepts one call closer to its trigger point.
+    /// Returns true if one has reached it, so that the call must be held back.
+    fn count_towards_triggers(&mut self, is_included: impl Fn(&AwaitedCalls) -> bool) -> bool {
         let mut is_awaited = false;
         for awaited in self.awaited.values_mut() {
             if awaited.left > 0 && is_included(&awaited.calls) {
@@ -592,7 +608,7 @@ impl HeldCall {
 impl Drop for HeldCall {
     fn drop(&mut self) {
         let mut state = self.disk.lock();
-        let awaited = state.awaited.remove(&self.number);
+        let awaited = state.awaited.remove(&self.key);
         // Release the call only if this fault was holding it, and no other fault is.
         let has_other_hold = state.awaited.values().any(|it| it.left == 0);
         if awaited.is_some_and(|it| it.left == 0) && !has_other_hold {

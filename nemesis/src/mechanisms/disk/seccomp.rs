@@ -1,13 +1,18 @@
-//! Intercepts syncs and writes of processes with seccomp's user notification (`man 2
-//! seccomp_unotify`).
+//! Intercepts the file operations of a node, so that disk faults can fail, delay or record them.
+//! This uses seccomp's user notification (`man 2 seccomp_unotify`):
 //!
-//! ```text
-//!   child    filter ── listener ──> harness        between fork and exec
-//!   node     fsync … waits ── notice ──> answer    from then on, with all its children
-//! ```
+//! 1. Between fork and exec, the child that becomes the node installs a `SeccompFilter`. The kernel
+//!    returns a descriptor, the *listener*.
+//! 2. The child passes the listener through a socket pair to the harness's `SeccompServer`.
+//! 3. From then on, the kernel suspends each watched call of the node and its children, such as an
+//!    `fsync`. The harness reads a *notice* of the call from the listener.
+//! 4. The harness replies. The call then goes on, fails, or returns a given value.
 //!
-//! The filter only stops calls that sync, so all others cost next to nothing. Writes are frequent
-//! and include sockets, so it stops them only if a fault needs it.
+//! Calls that are not watched cost next to nothing. Syncs are always watched. Writes are frequent
+//! and include those to sockets, so they are watched only if a fault needs it.
+//!
+//! This file has the system calls for these steps. `filter` builds the filter's BPF program, and
+//! `dispatch` decides on the replies.
 
 mod decode;
 mod dispatch;
@@ -35,16 +40,19 @@ use crate::vocabulary::DiskCall;
 /// The child's side of the interception.
 #[derive(Debug)]
 pub(crate) struct SeccompFilter {
+    /// The BPF program that selects the watched calls.
     filter: Vec<sock_filter>,
-    harness: UnixStream,
+    to_harness: UnixStream,
 }
 
-/// The harness's side of the interception. It must listen first, because the child may write before
-/// its program runs.
+/// The harness's side of the interception: its end of the socket pair.
+///
+/// The harness must be serving before it spawns the child. The child may make a watched call even
+/// before exec, and would wait for the reply.
 #[derive(Debug)]
 pub(crate) struct SeccompServer(UnixStream);
 
-/// The descriptor on which the notices of intercepted calls arrive.
+/// The listener, on which the notices of intercepted calls arrive.
 struct NotifyFd(OwnedFd);
 
 impl SeccompFilter {
@@ -53,7 +61,8 @@ impl SeccompFilter {
         // A recorded disk tracks every change, so that a crash can lose the unsynced ones.
         let is_recorded = disk.recorded.is_some();
         let mut calls = SYNCS.to_vec();
-        // The order is syncs, writes, reads, and each kind includes the earlier ones.
+        // `DiskCall` sorts as syncs, writes, reads. A disk that intercepts one kind intercepts the
+        // earlier kinds too.
         if is_recorded || disk.intercepts >= DiskCall::Write {
             calls.extend(WRITES);
         }
@@ -71,33 +80,34 @@ impl SeccompFilter {
         SeccompFilter::watching(calls)
     }
 
+    /// Creates both sides of an interception of these calls.
     fn watching(calls: Vec<WatchedCall>) -> io::Result<(SeccompFilter, SeccompServer)> {
-        // Each end is named after the side that it leads to.
-        let (harness, child) = UnixStream::pair()?;
+        let (to_harness, to_child) = UnixStream::pair()?;
         let filter = SeccompFilter {
             filter: build_filter(calls),
-            harness,
+            to_harness,
         };
-        Ok((filter, SeccompServer(child)))
+        Ok((filter, SeccompServer(to_child)))
     }
 
     /// Intercepts calls of this process and its children. Safe between fork and exec.
     pub fn install(&self) -> io::Result<()> {
         // Without root, a filter requires `no_new_privs`. Set that only when needed, because it
         // would break `sudo` in a container.
-        let listener = match self.listen() {
-            Err(Errno::EACCES) => prctl::set_no_new_privs().and_then(|()| self.listen()),
+        let listener = match self.create_listener() {
+            Err(Errno::EACCES) => prctl::set_no_new_privs().and_then(|()| self.create_listener()),
             other => other,
         };
-        self.send(&listener?)
+        self.send_listener(&listener?)
     }
 
-    fn listen(&self) -> Result<OwnedFd, Errno> {
+    /// Loads the filter with the best flags that this kernel has, and returns the listener.
+    fn create_listener(&self) -> Result<OwnedFd, Errno> {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        // Without this flag, a signal makes a waiting process repeat its call. Kernels before 5.19
-        // lack the flag.
-        let patiently = flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
-        self.load(patiently).or_else(|_| self.load(flags))
+        // Without this flag, a signal interrupts a call that waits for its reply, and the process
+        // repeats the call. Kernels before 5.19 lack the flag.
+        let uninterruptible = flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+        self.load(uninterruptible).or_else(|_| self.load(flags))
     }
 
     /// Hands the filter to the kernel. The flags must ask for a listener, which is returned.
@@ -115,7 +125,7 @@ impl SeccompFilter {
     }
 
     /// Passes the listener's descriptor to the harness.
-    fn send(&self, listener: &OwnedFd) -> io::Result<()> {
+    fn send_listener(&self, listener: &OwnedFd) -> io::Result<()> {
         with_fd_message(|message| {
             // SAFETY: the buffer has room for one header with one descriptor.
             unsafe {
@@ -125,7 +135,7 @@ impl SeccompFilter {
                 (*header).cmsg_len = libc::CMSG_LEN(size_of::<c_int>() as u32) as usize;
                 let number = libc::CMSG_DATA(header).cast::<c_int>();
                 number.write_unaligned(listener.as_raw_fd());
-                let sent = libc::sendmsg(self.harness.as_raw_fd(), message, 0);
+                let sent = libc::sendmsg(self.to_harness.as_raw_fd(), message, 0);
                 Errno::result(sent).map(drop)
             }
         })
@@ -139,8 +149,8 @@ impl SeccompServer {
             // SAFETY: the buffer has room for one header with one descriptor, and the kernel
             // reports the received length.
             unsafe {
-                let came = libc::recvmsg(self.0.as_raw_fd(), message, libc::MSG_CMSG_CLOEXEC);
-                Errno::result(came)?;
+                let received = libc::recvmsg(self.0.as_raw_fd(), message, libc::MSG_CMSG_CLOEXEC);
+                Errno::result(received)?;
                 let header = libc::CMSG_FIRSTHDR(message);
                 if header.is_null() || (*header).cmsg_type != libc::SCM_RIGHTS {
                     return Err(Errno::ENOMSG);
@@ -158,7 +168,7 @@ fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) 
     // A descriptor can only travel with at least one byte of data.
     let mut byte = [0_u8];
     // Room for one control message: a header of 16 bytes and a descriptor, padded to 24 bytes.
-    let mut parcel = [0_u64; 3];
+    let mut control = [0_u64; 3];
     let mut part = libc::iovec {
         iov_base: byte.as_mut_ptr().cast::<c_void>(),
         iov_len: 1,
@@ -168,8 +178,8 @@ fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) 
     let mut message: libc::msghdr = unsafe { zeroed() };
     message.msg_iov = &mut part;
     message.msg_iovlen = 1;
-    message.msg_control = parcel.as_mut_ptr().cast();
-    message.msg_controllen = size_of_val(&parcel);
+    message.msg_control = control.as_mut_ptr().cast();
+    message.msg_controllen = size_of_val(&control);
     Ok(then(&mut message)?)
 }
 
@@ -178,10 +188,10 @@ impl NotifyFd {
     fn for_each_notice(&self, mut then: impl FnMut(libc::seccomp_notif)) {
         self.share_processor();
         loop {
-            let mut asked = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
-            let polled = poll(&mut asked, PollTimeout::NONE);
-            let came = asked[0].revents().unwrap_or(PollFlags::empty());
-            if polled.is_ok() && came.contains(PollFlags::POLLIN) {
+            let mut poll_fds = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+            let polled = poll(&mut poll_fds, PollTimeout::NONE);
+            let events = poll_fds[0].revents().unwrap_or(PollFlags::empty());
+            if polled.is_ok() && events.contains(PollFlags::POLLIN) {
                 // The process may have died in the meantime.
                 if let Some(notice) = self.receive() {
                     then(notice);
@@ -192,8 +202,8 @@ impl NotifyFd {
         }
     }
 
-    /// Lets the caller and this thread take turns on one processor, which saves two wake-ups a call.
-    /// Linux before 6.6 refuses that.
+    /// Lets the node's thread and this one take turns on one processor, which saves two wake-ups
+    /// for each intercepted call. Linux before 6.6 refuses that, which only costs time.
     fn share_processor(&self) {
         // `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` in linux/seccomp.h.
         const SYNC_WAKE_UP: u64 = 1;
@@ -207,12 +217,12 @@ impl NotifyFd {
         unsafe {
             let mut notice: libc::seccomp_notif = zeroed();
             let number = libc::SECCOMP_IOCTL_NOTIF_RECV;
-            let came = libc::ioctl(self.0.as_raw_fd(), number, &mut notice);
-            if came == 0 { Some(notice) } else { None }
+            let status = libc::ioctl(self.0.as_raw_fd(), number, &mut notice);
+            if status == 0 { Some(notice) } else { None }
         }
     }
 
-    /// Sends a reply, unless the call is to wait. Returns whether the caller has received a reply.
+    /// Sends a reply, unless the call is to wait. Returns whether the node has received a reply.
     fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) -> bool {
         let (val, error, flags) = match answer {
             CallReply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
@@ -229,8 +239,8 @@ impl NotifyFd {
             flags,
         };
 
-        // An error is harmless if the caller no longer waits. But an interrupted `ioctl` must be
-        // repeated, or the caller would wait forever.
+        // The `ioctl` fails if the node has stopped waiting, and there is nothing more to do. But
+        // if a signal interrupts it, it must be repeated, or the node would wait forever.
         loop {
             let number = libc::SECCOMP_IOCTL_NOTIF_SEND;
             // SAFETY: the kernel reads a response.

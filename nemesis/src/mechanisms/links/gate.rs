@@ -10,12 +10,14 @@
 //! | `Reset` | is lost: connections are reset, and whole messages are dropped |
 //! | `Mute`, `Deaf` | is lost; these cut only the links from a target, or only those to it |
 //!
-//! The fault `held-links` is not a cut. It delays single connections now and then, and only its
-//! delays are called *holds* here.
+//! The fault `held-links` is not a cut. It delays single connections now and then. `LinkHolds`
+//! and the gate's methods on *holds* belong to that fault. In contrast, the counters of *held*
+//! bytes and streams, and `ByteLedger::hold`, are about data that a cut has stopped.
 //!
-//! Cuts are counted, so several faults can cut the same link and heal it separately. Writers hold
-//! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no
-//! write is in progress when a cut returns.
+//! Cuts are counted, so several faults can cut the same link and heal it separately. The counts are
+//! in a `watch` channel, which has a read-write lock. [`LinkGate::pass`] holds the read lock while
+//! it writes data, and a new cut takes the write lock. So no write is in progress when a cut
+//! returns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -60,7 +62,9 @@ pub(super) struct LinkGate {
 pub(in crate::mechanisms) struct CutCounts {
     /// The cuts under which data waits.
     stops: u32,
+    /// The cuts that reset connections.
     resets: u32,
+    /// The cuts that drop data silently.
     mutes: u32,
     /// The number of reset cuts so far. Connections that are older than such a cut must end even
     /// after its heal.
@@ -188,22 +192,22 @@ impl LinkGate {
     /// the node to read it.
     pub async fn settled(&self, limit: Duration) -> DrainResult {
         let mut counters = self.counters.subscribe();
-        let empty = async {
+        let released = async {
             tokio::select! {
                 _ = counters.wait_for(|now| now.bytes_held_now == 0) => {}
                 () = self.closed() => {}
             }
         };
-        let late = timeout(limit, empty).await.is_err();
+        let is_late = timeout(limit, released).await.is_err();
         if let Some(cut) = self.cut() {
             return DrainResult::StillCut(cut);
         }
-        if late {
+        if is_late {
             let bytes = self.counters.borrow().bytes_held_now;
             return DrainResult::Late { bytes };
         }
-        let taken = counters.wait_for(|now| now.bytes_blocked_now == 0);
-        if timeout(limit.min(READ_TIMEOUT), taken).await.is_ok() {
+        let read_by_node = counters.wait_for(|now| now.bytes_blocked_now == 0);
+        if timeout(limit.min(READ_TIMEOUT), read_by_node).await.is_ok() {
             return DrainResult::Delivered;
         }
         let bytes = self.counters.borrow().bytes_blocked_now;
@@ -221,7 +225,7 @@ pub(super) struct ByteLedger {
     /// The bytes that wait for the receiver to read.
     blocked: u64,
     /// True if the stream waits for a heal, even without data.
-    waits: bool,
+    is_stopped: bool,
 }
 
 impl ByteLedger {
@@ -230,29 +234,29 @@ impl ByteLedger {
             gate: Arc::clone(gate),
             held: 0,
             blocked: 0,
-            waits: false,
+            is_stopped: false,
         }
     }
 
     /// Records that a cut stops this buffer. `bytes` is the total in the buffer, not an increment.
     pub fn hold(&mut self, bytes: usize) {
         let (held, was_held) = (bytes as u64, self.held);
-        let begins = !std::mem::replace(&mut self.waits, true);
+        let is_newly_stopped = !std::mem::replace(&mut self.is_stopped, true);
         self.set(held, 0, |counters| {
-            counters.streams_held += u64::from(begins);
+            counters.streams_held += u64::from(is_newly_stopped);
             counters.bytes_held += held.saturating_sub(was_held);
         });
     }
 
     /// Records that the link is open, so that the stopped bytes now wait for the receiver.
     pub fn block(&mut self) {
-        self.waits = false;
+        self.is_stopped = false;
         self.set(0, self.held + self.blocked, |_| {});
     }
 
     /// Records that so many bytes have left the buffer.
     pub fn forward(&mut self, bytes: usize) {
-        self.waits = false;
+        self.is_stopped = false;
         let left = (self.held + self.blocked).saturating_sub(bytes as u64);
         // The remaining bytes stay in the state that they were in.
         let (held, blocked) = match self.held {
@@ -264,6 +268,7 @@ impl ByteLedger {
         });
     }
 
+    /// Replaces this buffer's share of the waiting bytes. `count` updates further counters.
     fn set(&mut self, held: u64, blocked: u64, count: impl FnOnce(&mut Counters)) {
         let (was_held, was_blocked) = (self.held, self.blocked);
         (self.held, self.blocked) = (held, blocked);

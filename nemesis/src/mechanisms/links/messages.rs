@@ -4,6 +4,11 @@
 //! The *gate* of a link is the state that its connections share: it knows the cuts, and lets data
 //! pass only while there is none.
 //!
+//! ```text
+//!   sender ── read ── enqueue ──> waiting, by due time ── deliver ──> receiver
+//!                     loss, delay, copies                 cuts
+//! ```
+//!
 //! A cut never stops the sender: its messages are still read. Under `Cut::Hold`, which here also
 //! stands for `Out` and `In`, they wait for the heal. Under any other cut, they are lost.
 
@@ -63,12 +68,12 @@ impl MessageLog {
     }
 
     /// Appends a line of JSON for a message that has arrived or was lost.
-    fn record(&self, link: Link, queued: &QueuedLine, arrives: bool) {
+    fn record(&self, link: Link, queued: &QueuedLine, has_arrived: bool) {
         let ms = |at: Instant| {
             let since = self.began_unix + at.saturating_duration_since(self.began);
             since.as_secs_f64() * 1e3
         };
-        let arrived = match arrives {
+        let arrived = match has_arrived {
             true => format!("{:.3}", ms(Instant::now())),
             false => "null".to_owned(),
         };
@@ -93,6 +98,7 @@ impl MessageLog {
 pub(super) struct MessageLink {
     link: Link,
     journal: Arc<MessageLog>,
+    /// The faults on packets that the link has now, such as loss and delay.
     pub netem: Mutex<Netem>,
     rng: Mutex<ChaCha8Rng>,
 }
@@ -101,6 +107,7 @@ pub(super) struct MessageLink {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct QueuedLine {
     due: Instant,
+    /// Counts the messages of the connection. The derived order compares this after `due`.
     number: u64,
     sent: Instant,
     is_copy: bool,
@@ -118,9 +125,14 @@ impl MessageLink {
         }
     }
 
-    /// Carries the messages of one connection, until the sender closes it.
-    pub async fn carry(&self, client: TcpStream, target: SocketAddr, gate: &Arc<LinkGate>) {
-        let mut lines = BufReader::new(client);
+    /// Carries the messages of one connection to `target`, until the sender has closed it and no
+    /// message waits. Each turn of the loop handles the first of these events:
+    ///
+    /// 1. A cut that holds the messages ends.
+    /// 2. The next message is due, and no cut holds it. It is delivered or lost.
+    /// 3. The sender sends a line, which is queued.
+    pub async fn carry(&self, sender: TcpStream, target: SocketAddr, gate: &Arc<LinkGate>) {
+        let mut lines = BufReader::new(sender);
         let mut line = Vec::new();
         let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
         let mut number = 0;
@@ -129,7 +141,7 @@ impl MessageLink {
         // or have passed (`forward`). A partition takes these counts as evidence of its effect and
         // its heal.
         let mut ledger = ByteLedger::new(gate);
-        let mut server = None;
+        let mut receiver = None;
         // The fault `held-links` delays this connection now and then, without any cut.
         let mut delays = StreamHold::default();
         let mut delayed_until = None;
@@ -144,7 +156,7 @@ impl MessageLink {
                 ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());
             }
             let due = waiting.peek().map(|Reverse(it)| it.due);
-            let is_due = async {
+            let until_due = async {
                 // Skip the timer for a message that is already due, because it would add a
                 // millisecond.
                 if let Some(due) = due.filter(|due| *due > Instant::now()) {
@@ -158,22 +170,22 @@ impl MessageLink {
             tokio::select! {
                 biased;
                 () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if waits_for_heal => ledger.block(),
-                () = is_due, if !waits_for_heal && due.is_some() => {
+                () = until_due, if !waits_for_heal && due.is_some() => {
                     let Some(Reverse(queued)) = waiting.pop() else { continue };
-                    let arrives = deliver(&mut server, target, gate, &queued.bytes).await;
+                    let has_arrived = deliver(&mut receiver, target, gate, &queued.bytes).await;
                     // This cut began just before the delivery, so keep the message.
-                    if !arrives && gate.cut() == Some(Cut::Hold) {
+                    if !has_arrived && gate.cut() == Some(Cut::Hold) {
                         waiting.push(Reverse(queued));
                         continue;
                     }
                     ledger.forward(queued.bytes.len());
-                    if !arrives && gate.cut().is_some() {
-                        // Count the lost message as evidence of the cut. The temporary ledger adds
-                        // it to the total, and its drop takes it out of the bytes that are waiting
-                        // now.
+                    if !has_arrived && gate.cut().is_some() {
+                        // Count the lost message as evidence of the cut. `hold` adds it both to the
+                        // link's total of held bytes and to the bytes that wait now. Dropping the
+                        // temporary ledger undoes only the second.
                         ByteLedger::new(gate).hold(queued.bytes.len());
                     }
-                    self.journal.record(self.link, &queued, arrives);
+                    self.journal.record(self.link, &queued, has_arrived);
                 }
                 // A partly read message stays in `line` if another branch is ready first.
                 read = lines.read_until(b'\n', &mut line), if is_open && waiting.len() < WAITING_MAX => {
@@ -199,7 +211,7 @@ impl MessageLink {
         waiting: &mut BinaryHeap<Reverse<QueuedLine>>,
     ) {
         let mut rng = self.rng.lock();
-        let (times, due) = self.netem.lock().decide(bytes.len(), &mut rng);
+        let (copies, due) = self.netem.lock().decide(bytes.len(), &mut rng);
         let sent = Instant::now();
         let queued = |number, is_copy| QueuedLine {
             due: due.unwrap_or(sent),
@@ -208,10 +220,12 @@ impl MessageLink {
             is_copy,
             bytes: bytes.clone(),
         };
-        if times == 0 {
-            self.journal.record(self.link, &queued(0, false), false);
+        if copies == 0 {
+            // The message is lost. It never enters the queue, so its number does not matter.
+            let (lost, has_arrived) = (queued(0, false), false);
+            self.journal.record(self.link, &lost, has_arrived);
         }
-        for copy in 0..times {
+        for copy in 0..copies {
             *number += 1;
             waiting.push(Reverse(queued(*number, copy > 0)));
         }
@@ -221,7 +235,7 @@ impl MessageLink {
 /// Delivers a message, unless the link is cut or the receiver is down. Returns whether it was
 /// delivered.
 async fn deliver(
-    server: &mut Option<TcpStream>,
+    receiver: &mut Option<TcpStream>,
     target: SocketAddr,
     gate: &LinkGate,
     message: &[u8],
@@ -230,13 +244,14 @@ async fn deliver(
     // after a kill.
     let is_over =
         |to: &TcpStream| !matches!(to.try_read(&mut [0]), Err(error) if error.kind() == WouldBlock);
-    if server.as_ref().is_none_or(is_over) {
+    if receiver.as_ref().is_none_or(is_over) {
         let dialled = timeout(DIAL_TIMEOUT, TcpStream::connect(target)).await;
-        *server = dialled.ok().and_then(Result::ok);
-        let _ = server.as_ref().map(|server| server.set_nodelay(true));
+        *receiver = dialled.ok().and_then(Result::ok);
+        let _ = receiver.as_ref().map(|receiver| receiver.set_nodelay(true));
     }
-    let Some(to) = server else { return false };
-    // Once its first byte has passed, a message is sent completely, whatever happens to the link.
+    let Some(to) = receiver else { return false };
+    // `pass` returns `None` if the link is cut. Once its first byte has passed, a message is sent
+    // completely, whatever happens to the link.
     let written = match gate.pass(|| to.try_write(message)) {
         None => return false,
         Some(Ok(written)) => to.write_all(&message[written..]).await,
@@ -244,7 +259,7 @@ async fn deliver(
         Some(Err(error)) => Err(error),
     };
     if written.is_err() {
-        *server = None;
+        *receiver = None;
     }
     written.is_ok()
 }

@@ -14,10 +14,15 @@
 //! If the nodes' messages are lines, a proxy can carry them one by one (`Links::of_messages`).
 //! Faults such as `delay` and `loss` then work too, on whole messages.
 //!
+//! This file has the public types, and `Links`, which the nemesis controls through the trait
+//! `Network`. The module `proxy` forwards the data, `gate` stops and counts it, `messages` carries
+//! single lines, and `probe` tests a link with a connection of its own.
+//!
 //! Invariants:
 //!
 //! - No byte is ever missing from a stream: it passes, waits, or its whole connection ends.
-//! - After a cut has returned, no byte passes until the heal, because writes need the gate's lock.
+//! - Once `Network::cut` has returned, no byte passes until the heal, because each write needs the
+//!   gate's lock.
 //! - A held stream fills at most one buffer per direction. Then the kernel blocks the sender.
 //!
 //! Packet filters would be worse. If they drop packets in one direction, a TCP connection also
@@ -198,10 +203,12 @@ pub struct ProxyRoute {
 /// The proxies of one cluster. They stop when this is dropped.
 pub struct Links {
     proxies: BTreeMap<Link, LinkProxy>,
+    /// The tasks of the proxies. Dropping the set aborts them.
     _tasks: JoinSet<()>,
 }
 
 struct LinkProxy {
+    /// The address at which the link's first route listens.
     address: SocketAddr,
     gate: Arc<LinkGate>,
 }
@@ -230,7 +237,7 @@ impl Links {
     }
 
     /// Like [`Links::along`], for nodes whose messages are lines: faults affect single messages, and
-    /// the journal contains all of them.
+    /// every message is written to the file `journal`.
     pub fn of_messages(
         routes: Vec<ProxyRoute>,
         journal: MessageLog,
@@ -288,9 +295,11 @@ impl Links {
 impl Network for Links {
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
-        // A stream proxy cannot cut only one direction. `Cut::DEFAULT` has the two cuts that affect
-        // both: `hold` and `reset`.
-        if !Cut::DEFAULT.contains(&how) && gate.messages.is_none() {
+        // A proxy for a stream of bytes cannot cut only one direction. `Cut::DEFAULT` has the two
+        // cuts that affect both: `hold` and `reset`.
+        let cuts_one_direction = !Cut::DEFAULT.contains(&how);
+        let carries_stream = gate.messages.is_none();
+        if cuts_one_direction && carries_stream {
             return Err(LinkError::NotPossible { link });
         }
         gate.cuts.send_modify(|cuts| cuts.add(how));
@@ -306,9 +315,10 @@ impl Network for Links {
     fn heal_all(&self) {
         for proxy in self.proxies.values() {
             proxy.gate.cuts.send_modify(CutCounts::heal_all);
+            // Also end the faults of `treat`: `held-links`, and those on single messages.
             proxy.gate.holds.send_modify(|holds| holds.set(None));
-            if let Some(mut netem) = proxy.gate.netem() {
-                netem.heal();
+            if let Some(mut message_faults) = proxy.gate.netem() {
+                message_faults.heal();
             }
         }
     }
@@ -330,7 +340,8 @@ impl Network for Links {
         }
 
         // The other kinds are made for packets. A proxy applies them to whole messages instead, and
-        // so cannot offer them for a stream of bytes. `corrupt` exists only for real packets.
+        // so cannot offer them for a stream of bytes. `netem` is then `None`. `corrupt` exists only
+        // for real packets.
         match gate.netem() {
             Some(mut message_faults) if kind != FaultKind::Corrupt => {
                 message_faults.set(kind, strength);
@@ -349,6 +360,8 @@ impl Network for Links {
         held + gate.netem().map_or(0, |netem| netem.affected)
     }
 
+    /// Returns when a node last sent data to a peer. A *request* is any data from the node that
+    /// connects, and a *response* any data from the node that accepts.
     fn last_sent(&self, node: Node) -> Option<Instant> {
         let times = self.proxies.iter().filter_map(|(link, proxy)| {
             if link.from == node {
@@ -380,6 +393,7 @@ impl Network for Links {
         })
     }
 
+    /// Waits up to `limit` after a heal, until the link has delivered the bytes that it had held.
     fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult> {
         Box::pin(async move {
             match self.gate(link) {

@@ -1,5 +1,9 @@
 //! Gives a program its own network on Linux, without root.
 //!
+//! `run_again` creates namespaces for the network, for process ids and for mounts, within a user
+//! namespace unless root can do without one. It then starts the program again in them. The first
+//! process in a PID namespace inherits all orphans, so a small `init` takes that place.
+//!
 //! ```text
 //!   this process ── waits, passes signals on
 //!     └─ init      ── process 1 inside: reaps the orphans of servers
@@ -30,26 +34,27 @@ use crate::mechanisms::hangup;
 use crate::mechanisms::process::FakeUser;
 use crate::mechanisms::switch::device;
 
+/// The environment variable that `init` sets for the program, so that it knows that it is inside.
 const INSIDE: &str = "TRIBUNAL_INSIDE";
 
 /// Returns the command that would allow namespaces on this host. In a container, returns how to
 /// start the container instead.
 pub(super) fn hint() -> &'static str {
-    let is_there = |path| fs::exists(path).unwrap_or(false);
-    if is_there("/.dockerenv") || is_there("/run/.containerenv") {
+    let exists_at = |path| fs::exists(path).unwrap_or(false);
+    if exists_at("/.dockerenv") || exists_at("/run/.containerenv") {
         return "docker run --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SETFCAP --cap-add SYS_PTRACE --security-opt seccomp=unconfined --security-opt apparmor=unconfined …";
     }
     if geteuid().is_root() {
         return "start it with the capabilities SYS_ADMIN, NET_ADMIN and SETFCAP, which root lacks here";
     }
-    let is = |name: &str, value: &str| {
+    let sysctl_is = |name: &str, value: &str| {
         fs::read_to_string(format!("/proc/sys/{name}")).is_ok_and(|text| text.trim() == value)
     };
-    if is("kernel/apparmor_restrict_unprivileged_userns", "1") {
+    if sysctl_is("kernel/apparmor_restrict_unprivileged_userns", "1") {
         ON_UBUNTU
-    } else if is("kernel/unprivileged_userns_clone", "0") {
+    } else if sysctl_is("kernel/unprivileged_userns_clone", "0") {
         "sudo sysctl -w kernel.unprivileged_userns_clone=1"
-    } else if is("user/max_user_namespaces", "0") {
+    } else if sysctl_is("user/max_user_namespaces", "0") {
         "sudo sysctl -w user.max_user_namespaces=10000"
     } else {
         "run it as root"
@@ -80,7 +85,7 @@ pub fn probe() -> Result<Kind, NetnsError> {
     let (reader, writer) = pipe().map_err(in_step("start a process"))?;
     // The child reports through the pipe: the name of a device, or a step and an error on two
     // lines.
-    let say = |found: Result<Kind, NetnsError>| {
+    let report = |found: Result<Kind, NetnsError>| {
         let text = match found {
             Ok(kind) => kind.name().to_owned(),
             Err(NetnsError { step, error }) => format!("{step}\n{error}"),
@@ -94,9 +99,9 @@ pub fn probe() -> Result<Kind, NetnsError> {
     in_child(|| {
         // Only the new process 1 can test the rest. The test needs threads, and Linux lets no
         // process start one after it has unshared its PID namespace.
-        let inside = own_namespaces().and_then(|()| in_child(|| say(usable())));
+        let inside = own_namespaces().and_then(|()| in_child(|| report(usable())));
         if let Err(obstacle) = inside {
-            say(Err(obstacle));
+            report(Err(obstacle));
         }
     })?;
     drop(writer);
@@ -110,6 +115,7 @@ pub fn probe() -> Result<Kind, NetnsError> {
     })
 }
 
+/// Runs `work` in a forked process, and waits for that to end.
 fn in_child(work: impl FnOnce()) -> Result<(), NetnsError> {
     // SAFETY: the child only has this thread, and ends here.
     match unsafe { fork() }.map_err(in_step("start a process"))? {
@@ -139,16 +145,17 @@ fn mount_proc() -> nix::Result<()> {
 /// If this host does not allow namespaces; see [`probe`].
 pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
     let signals = forwarded_signals();
+    // Blocked signals stay pending until `forward_signals` takes them. `init` inherits the block.
     signals.thread_block().map_err(in_step("block signals"))?;
     own_namespaces()?;
     // The parent keeps one end of this pipe open, so that the child can tell whether the parent is
     // alive.
-    let (alive, keep) = pipe().map_err(in_step("start a process inside"))?;
+    let (parent_watch, parent_end) = pipe().map_err(in_step("start a process inside"))?;
     // SAFETY: this process has only one thread, so its copy is complete.
     match unsafe { fork() }.map_err(in_step("start a process inside"))? {
         ForkResult::Child => {
-            drop(keep);
-            let code = init(&alive, arguments).unwrap_or_else(|error| {
+            drop(parent_end);
+            let code = init(&parent_watch, arguments).unwrap_or_else(|error| {
                 // The exit code shows the failure even if nobody reads this.
                 let why = "cannot start in its own namespaces";
                 let _ = writeln!(io::stderr(), "harness failure: {why}: {error}");
@@ -157,9 +164,9 @@ pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
             std::process::exit(code)
         }
         ForkResult::Parent { child } => {
-            drop(alive);
+            drop(parent_watch);
             let code = forward_signals(&signals, child);
-            drop(keep);
+            drop(parent_end);
             code.map_err(in_step("wait for it"))
         }
     }
@@ -167,13 +174,13 @@ pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
 
 /// Creates the namespaces. The next child will be process 1 in them.
 fn own_namespaces() -> Result<(), NetnsError> {
-    let rest = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS;
+    let namespaces = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS;
     // Root tries without a user namespace first, and so keeps the host's users.
-    if !geteuid().is_root() || unshare(rest).is_err() {
+    if !geteuid().is_root() || unshare(namespaces).is_err() {
         let root = FakeUser::new(0, 0);
         unshare(CloneFlags::CLONE_NEWUSER).map_err(in_step("have users of its own"))?;
         root.map_users().map_err(in_step("map its users"))?;
-        unshare(rest).map_err(in_step("have a network of its own"))?;
+        unshare(namespaces).map_err(in_step("have a network of its own"))?;
     }
     // Hides new mounts from the outside.
     let none = None::<&str>;
@@ -182,10 +189,10 @@ fn own_namespaces() -> Result<(), NetnsError> {
 }
 
 /// Process 1: starts the program, and reaps orphaned processes.
-fn init(alive: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
+fn init(parent_watch: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
     set_pdeathsig(Signal::SIGKILL)?;
     // The parent may have died before that call. Then the other end is closed.
-    let mut ends = [PollFd::new(alive.as_fd(), PollFlags::POLLIN)];
+    let mut ends = [PollFd::new(parent_watch.as_fd(), PollFlags::POLLIN)];
     if poll(&mut ends, PollTimeout::ZERO)? > 0 {
         return Ok(255);
     }
@@ -206,8 +213,8 @@ fn init(alive: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
     Ok(forward_signals(&signals, pid)?)
 }
 
-/// Returns the signals to forward. Leaves out an ignored SIGHUP, because a blocked signal arrives
-/// even if it is ignored.
+/// Returns the signals to forward, and SIGCHLD. Under `nohup`, SIGHUP is ignored, and must be left
+/// out: a signal that is blocked and waited for arrives even if it is ignored.
 fn forwarded_signals() -> SigSet {
     use Signal::{SIGCHLD, SIGINT, SIGQUIT, SIGTERM};
     let always = [SIGINT, SIGTERM, SIGQUIT, SIGCHLD];

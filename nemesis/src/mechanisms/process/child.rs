@@ -1,5 +1,9 @@
 //! One node process: a thread that waits for it, and signals that cannot hit another process.
 //!
+//! The harness kills, stops and crashes nodes on purpose. So before it does, it records its intent
+//! as an `ExitRequest`. When the process ends, the thread kills the rest of the node, and reaps the
+//! process. If the request does not explain the exit (`is_expected`), it sends an `ExitEvent`.
+//!
 //! A process id can be reused as soon as its process is reaped. Signals and reaping therefore take
 //! the same lock.
 
@@ -25,6 +29,7 @@ use super::wait::{self, WaitEvent};
 use super::{Exit, ExitEvent, ExitRequest, ProcessState};
 use crate::vocabulary::Node;
 
+/// The number of log lines that come with the report of an unexpected exit.
 const LAST_LINES: usize = 20;
 
 /// The time that the other processes of a node may live on when only its main process was killed.
@@ -35,12 +40,13 @@ const OUTLIVES_MAX: Duration = Duration::from_millis(500);
 pub(super) struct NodeProcess {
     pub node: Node,
     pub pid: u32,
+    /// The main process and its descendants.
     pub tree: Arc<ProcessTree>,
     log: PathBuf,
     /// The offset in the log at which this process's output begins.
     log_start: u64,
     state: watch::Sender<ProcessState>,
-    inner: Mutex<ProcessControl>,
+    control: Mutex<ProcessControl>,
     /// A channel that closes when the process has been reaped.
     reaped: Mutex<mpsc::Receiver<()>>,
 }
@@ -48,7 +54,7 @@ pub(super) struct NodeProcess {
 #[derive(Debug)]
 struct ProcessControl {
     /// True while the process id still belongs to this process.
-    owned: bool,
+    owns_pid: bool,
     /// The harness's last request, such as a kill, which decides the exits that are expected. Any
     /// other exit is reported as a crash.
     asked: ExitRequest,
@@ -82,8 +88,8 @@ impl NodeProcess {
             log,
             log_start: spawned.log_start,
             state: watch::Sender::new(ProcessState::Running { pid }),
-            inner: Mutex::new(ProcessControl {
-                owned: true,
+            control: Mutex::new(ProcessControl {
+                owns_pid: true,
                 asked,
                 is_only_main_killed: false,
                 _stdin: spawned.child.stdin.take(),
@@ -116,12 +122,12 @@ impl NodeProcess {
     /// group. SIGSTOP and SIGCONT also go to all other descendants. After SIGKILL, those stay
     /// stopped until `reap` kills them.
     pub fn signal(&self, signal: Signal, asked: Option<ExitRequest>) -> Result<(), Errno> {
-        let mut inner = self.inner.lock();
-        if !inner.owned {
+        let mut control = self.control.lock();
+        if !control.owns_pid {
             return Err(Errno::ESRCH);
         }
         if let Some(asked) = asked {
-            inner.asked = match (inner.asked, asked) {
+            control.asked = match (control.asked, asked) {
                 // The fault `crash-at` has asked the process to exit with this code at some output.
                 // It may do so just before the kill arrives.
                 (ExitRequest::Crash(code), ExitRequest::Kill) => ExitRequest::CrashOrKill(code),
@@ -147,17 +153,18 @@ impl NodeProcess {
 
     /// Kills the main process, and gives the other processes a moment to end by themselves.
     pub fn kill_main(&self) -> Result<(), Errno> {
-        let mut inner = self.inner.lock();
-        if !inner.owned {
+        let mut control = self.control.lock();
+        if !control.owns_pid {
             return Err(Errno::ESRCH);
         }
-        (inner.asked, inner.is_only_main_killed) = (ExitRequest::Kill, true);
+        (control.asked, control.is_only_main_killed) = (ExitRequest::Kill, true);
         self.tree.scan();
         kill(self.main_pid(), Signal::SIGKILL)
     }
 
+    /// Records the exit that is expected from now on, without sending a signal.
     pub fn expect(&self, asked: ExitRequest) {
-        self.inner.lock().asked = asked;
+        self.control.lock().asked = asked;
     }
 
     /// Waits up to `limit` for a state that satisfies `wanted`.
@@ -171,6 +178,7 @@ impl NodeProcess {
         reached.ok()?.ok().map(|state| *state)
     }
 
+    /// Waits until the process has been reaped, and returns its exit.
     pub async fn ended(&self) -> Exit {
         let mut seen = self.state.subscribe();
         let dead = |state: &ProcessState| matches!(state, ProcessState::Exited { .. });
@@ -206,6 +214,7 @@ impl NodeProcess {
             // On macOS, a blocked wait does not wake up when a stopped process continues, so poll
             // instead.
             let must_poll = is_stopped && !wait::WAKES;
+            // `peek` does not reap, so the process id stays reserved until `reap` holds the lock.
             match wait::peek(self.main_pid(), must_poll) {
                 Ok(WaitEvent::Stopped | WaitEvent::Continued) => {
                     // This consumes the kernel's report. If a newer report has replaced it, that
@@ -222,7 +231,7 @@ impl NodeProcess {
                     return self.reap();
                 }
                 Err(_) => {
-                    self.inner.lock().owned = false;
+                    self.control.lock().owns_pid = false;
                     return Exit::Unknown;
                 }
             }
@@ -232,7 +241,7 @@ impl NodeProcess {
     /// If only the main process was killed, gives the others time to end by themselves.
     fn await_orphans(&self) {
         let until = Instant::now() + OUTLIVES_MAX;
-        if !self.inner.lock().is_only_main_killed {
+        if !self.control.lock().is_only_main_killed {
             return;
         }
         while self.tree.census().processes > 0 && Instant::now() < until {
@@ -240,10 +249,11 @@ impl NodeProcess {
         }
     }
 
-    /// Sends the event of an unexpected end, and only then publishes the new state.
+    /// Sends the event of an unexpected end, and only then publishes the new state. Whoever sees
+    /// the state `Exited` can therefore rely on the event having been sent.
     fn report_exit(&self, exit: Exit, events: &UnboundedSender<ExitEvent>) {
         let pid = self.pid;
-        let asked = self.inner.lock().asked;
+        let asked = self.control.lock().asked;
         let at = Instant::now();
         if !is_expected(asked, exit) {
             // Sending fails only if there is no listener.
@@ -261,16 +271,17 @@ impl NodeProcess {
         self.state.send_replace(ProcessState::Exited { pid, exit });
     }
 
+    /// Kills the remaining processes of the node, and reaps the dead main process.
     fn reap(&self) -> Exit {
-        let mut inner = self.inner.lock();
+        let mut control = self.control.lock();
         // The dead leader still reserves the group's number, so this only reaches the processes
         // that it left.
         let _ = killpg(self.group(), Signal::SIGKILL);
         self.tree.send(Signal::SIGKILL);
         let exit = wait::reap(self.main_pid());
         self.tree.release();
-        inner.owned = false;
-        inner._stdin = None;
+        control.owns_pid = false;
+        control._stdin = None;
         exit
     }
 }

@@ -1,5 +1,11 @@
 //! Controls nodes that run elsewhere: in containers, on other hosts, or under another supervisor.
-//! This uses the commands in the system's description.
+//! The harness cannot send signals to such nodes. So the manifest gives a command for each action,
+//! such as `docker kill …` for a kill.
+//!
+//! The nemesis uses the same traits as for local processes. But it sees no remote process, so a
+//! node's state is only what the last command should have caused. The process id is always 0, and
+//! the exit status is made up. As with SIGSTOP, the state `Stopped` means paused. After the command
+//! `stop`, the state is `Exited`.
 //!
 //! A command that exits with 0 has succeeded, except for a kill: if the node stays ready, it was
 //! not killed.
@@ -33,26 +39,29 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct RemoteNodes {
     system: Arc<dyn System>,
     plans: Arc<[NodePlan]>,
+    /// The state of each node, in a channel so that `ended` can wait for a change.
     nodes: watch::Sender<BTreeMap<Node, RemoteState>>,
-    /// The nodes that the harness has started and must stop.
-    ours: watch::Sender<Vec<Node>>,
+    /// The nodes that the harness has started and must stop. The others were already running, or
+    /// have no command to stop them. This channel only serves as a lock.
+    to_stop: watch::Sender<Vec<Node>>,
 }
 
-/// The known facts about a node. Its process id is always 0.
+/// The known facts about a node.
 #[derive(Clone, Debug)]
 struct RemoteState {
     state: ProcessState,
     /// The latest command for the node, with its result.
-    last: String,
+    last_command: String,
 }
 
+/// The name of the action that fetches a node's log, and of the file with the local copy.
 const LOG: &str = "log";
 
 const RUNNING: ProcessState = ProcessState::Running { pid: 0 };
 
 const KILLED: Exit = Exit::Signal(9);
 
-/// A command of the description, and its name in errors and files.
+/// A command of the manifest, and its name in errors and files.
 type NodeAction = (AdminCommand<'static>, &'static str);
 const START: NodeAction = (AdminCommand::Start, "start");
 const STOP: NodeAction = (AdminCommand::Stop, "stop");
@@ -71,7 +80,7 @@ impl RemoteNodes {
             system,
             plans,
             nodes: watch::Sender::default(),
-            ours: watch::Sender::default(),
+            to_stop: watch::Sender::default(),
         };
         let started = join_all(remote.plans.iter().map(|plan| remote.adopt(plan))).await;
         started.into_iter().collect::<Result<Vec<()>, _>>()?;
@@ -81,18 +90,19 @@ impl RemoteNodes {
     /// Takes control of a node, and starts it first if it is not ready and a command for that
     /// exists.
     async fn adopt(&self, plan: &NodePlan) -> Result<(), ProcessError> {
-        let mut last = "was already running".to_owned();
+        let mut last_command = "was already running".to_owned();
         // `deed` returns the manifest's command line for an action, if it has one.
         let has = |action| self.system.deed(action, plan).is_some();
         if !self.is_ready(plan).await && has(AdminCommand::Start) {
-            last = self.run(plan.node, START).await?;
-            let ours = has(AdminCommand::Stop).then_some(plan.node);
-            self.ours.send_modify(|all| all.extend(ours));
+            last_command = self.run(plan.node, START).await?;
+            let to_stop = has(AdminCommand::Stop).then_some(plan.node);
+            self.to_stop.send_modify(|all| all.extend(to_stop));
         }
-        self.set_state(plan.node, RUNNING, last);
+        self.set_state(plan.node, RUNNING, last_command);
         Ok(())
     }
 
+    /// Returns whether a node answers its probe in time.
     async fn is_ready(&self, plan: &NodePlan) -> bool {
         let limit = self.system.patience().status;
         matches!(timeout(limit, self.system.status(plan)).await, Ok(Ok(_)))
@@ -103,27 +113,33 @@ impl RemoteNodes {
         plan.ok_or(ProcessError::Absent { node })
     }
 
+    /// Runs the manifest's command for an action. If that succeeds, returns a text with the command
+    /// and its result.
     async fn run(&self, node: Node, (action, what): NodeAction) -> Result<String, ProcessError> {
         let plan = self.plan(node)?;
-        let output = self.output(plan, what);
-        let done = commands::run_action(&*self.system, action, plan, &output).await;
+        let output = self.output_file(plan, what);
+        let outcome = commands::run_action(&*self.system, action, plan, &output).await;
         let failed = |done| ProcessError::Command { node, what, done };
-        match done {
-            Some(done) if done.is_well => Ok(done.to_string()),
-            Some(done) => Err(failed(done.to_string())),
+        match outcome {
+            Some(outcome) if outcome.is_well => Ok(outcome.to_string()),
+            Some(outcome) => Err(failed(outcome.to_string())),
             None => Err(failed("system.toml has no command for it".to_owned())),
         }
     }
 
-    fn output(&self, plan: &NodePlan, what: &str) -> PathBuf {
+    /// Returns the file that gets the output of the action with the name `what`.
+    fn output_file(&self, plan: &NodePlan, what: &str) -> PathBuf {
         match what {
             LOG => plan.data.with_file_name(LOG),
             what => commands::output(plan, what),
         }
     }
 
-    fn set_state(&self, node: Node, state: ProcessState, last: String) {
-        let known = RemoteState { state, last };
+    fn set_state(&self, node: Node, state: ProcessState, last_command: String) {
+        let known = RemoteState {
+            state,
+            last_command,
+        };
         self.nodes
             .send_modify(|nodes| drop(nodes.insert(node, known)));
     }
@@ -133,7 +149,7 @@ impl Drop for RemoteNodes {
     /// Stops the nodes that the harness has started, in case an error or Ctrl-C kept the caller
     /// from doing so.
     fn drop(&mut self) {
-        if self.ours.borrow().is_empty() {
+        if self.to_stop.borrow().is_empty() {
             return;
         }
         let stop = || -> std::io::Result<_> {
@@ -153,11 +169,13 @@ impl Drop for RemoteNodes {
 impl NodeHost for RemoteNodes {
     fn stop_all(&self, _: Duration) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>> {
         Box::pin(async move {
-            let ours = self.ours.send_replace(Vec::new());
+            let to_stop = self.to_stop.send_replace(Vec::new());
+            // Save the logs of all nodes, also of those that keep running.
             join_all(self.plans.iter().map(|plan| self.fetch_log(plan.node))).await;
-            let stopped = ours.into_iter().map(|node| async move {
+            let stopped = to_stop.into_iter().map(|node| async move {
                 if matches!(self.state(node), ProcessState::Stopped { .. }) {
-                    // If this fails, the node cannot shut down, and `stop` fails too.
+                    // A paused node cannot shut down, so resume it. An error needs no report here,
+                    // because `stop` then fails too.
                     let _ = self.resume(node).await;
                 }
                 (node, self.run(node, STOP).await.map(|_| Exit::Code(0)))
@@ -168,9 +186,9 @@ impl NodeHost for RemoteNodes {
 
     fn last_lines(&self, node: Node) -> Vec<String> {
         let outputs = ["start", LOG].into_iter();
-        let lines = outputs.filter_map(|what| Some(self.output(self.plan(node).ok()?, what)));
+        let files = outputs.filter_map(|what| Some(self.output_file(self.plan(node).ok()?, what)));
         // Look at each file from its start, offset 0.
-        lines.flat_map(|log| last_lines_of(&log, 0)).collect()
+        files.flat_map(|log| last_lines_of(&log, 0)).collect()
     }
 
     fn fetch_log(&self, node: Node) -> BoxFuture<'_, ()> {
@@ -180,7 +198,7 @@ impl NodeHost for RemoteNodes {
                 return;
             }
             // The command always prints the whole log, so remove the old copy first.
-            let _ = std::fs::remove_file(self.output(plan, LOG));
+            let _ = std::fs::remove_file(self.output_file(plan, LOG));
             if let Err(error) = self.run(node, (AdminCommand::Logs, LOG)).await {
                 tracing::warn!(%error, "a node's log could not be saved");
             }
@@ -198,26 +216,30 @@ impl Processes for RemoteNodes {
     fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let plan = self.plan(node)?;
-            // Another supervisor may restart the node at once, so watch it from the start.
+            // The kill counts only once a probe has failed. A supervisor may restart the node
+            // before the command has even returned, so probe it while the command runs.
             let mut down = pin!(async {
                 while self.is_ready(plan).await {
                     sleep(POLL_INTERVAL).await;
                 }
             });
-            let mut order = pin!(self.run(node, (AdminCommand::Kill, "kill")));
-            let (done, was_down) = tokio::select! {
-                done = &mut order => (done?, false),
-                () = &mut down => (order.await?, true),
+            let mut kill_command = pin!(self.run(node, (AdminCommand::Kill, "kill")));
+            let (outcome, was_down) = tokio::select! {
+                outcome = &mut kill_command => (outcome?, false),
+                () = &mut down => (kill_command.await?, true),
             };
             if !was_down && timeout(KILL_TIMEOUT, down).await.is_err() {
                 return Err(ProcessError::Command {
                     node,
                     what: "kill",
-                    done: format!("{done}, but {} never stopped being ready", node_name(node)),
+                    done: format!(
+                        "{outcome}, but {} never stopped being ready",
+                        node_name(node)
+                    ),
                 });
             }
             let (pid, exit) = (0, KILLED);
-            self.set_state(node, ProcessState::Exited { pid, exit }, done);
+            self.set_state(node, ProcessState::Exited { pid, exit }, outcome);
             Ok(KillInfo { pid, exit })
         })
     }
@@ -225,12 +247,13 @@ impl Processes for RemoteNodes {
     fn terminate(&self, node: Node, _: Duration) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let (pid, exit) = (0, Exit::Code(0));
-            let done = self.run(node, STOP).await?;
-            self.set_state(node, ProcessState::Exited { pid, exit }, done);
+            let outcome = self.run(node, STOP).await?;
+            self.set_state(node, ProcessState::Exited { pid, exit }, outcome);
             Ok(KillInfo { pid, exit })
         })
     }
 
+    /// Waits until a command has killed or terminated the node. Reports both as a kill.
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit> {
         Box::pin(async move {
             let mut seen = self.nodes.subscribe();
@@ -259,8 +282,8 @@ impl Processes for RemoteNodes {
 
     fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo> {
         Box::pin(async move {
-            let done = self.run(node, (AdminCommand::Pause, "pause")).await?;
-            self.set_state(node, ProcessState::Stopped { pid: 0 }, done);
+            let outcome = self.run(node, (AdminCommand::Pause, "pause")).await?;
+            self.set_state(node, ProcessState::Stopped { pid: 0 }, outcome);
             Ok(PauseInfo {
                 pid: 0,
                 processes: 0,
@@ -272,8 +295,8 @@ impl Processes for RemoteNodes {
     fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo> {
         Box::pin(async move {
             let was_stopped = matches!(self.state(node), ProcessState::Stopped { .. });
-            let done = self.run(node, (AdminCommand::Resume, "resume")).await?;
-            self.set_state(node, RUNNING, done);
+            let outcome = self.run(node, (AdminCommand::Resume, "resume")).await?;
+            self.set_state(node, RUNNING, outcome);
             Ok(ResumeInfo {
                 pid: 0,
                 threads: 0,
@@ -283,6 +306,6 @@ impl Processes for RemoteNodes {
     }
 
     fn commanded(&self, node: Node) -> Option<String> {
-        Some(self.nodes.borrow().get(&node)?.last.clone())
+        Some(self.nodes.borrow().get(&node)?.last_command.clone())
     }
 }

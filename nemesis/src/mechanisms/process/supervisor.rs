@@ -1,4 +1,20 @@
-//! Controls the node processes on this host.
+//! Controls the node processes on this host. The harness starts and stops them through
+//! `Supervisor`, and the nemesis kills, pauses and restarts them through its trait `Processes`.
+//!
+//! A node has a main process (`NodeProcess`, the harness's `child`), and may start more. Its `tree`
+//! has all of them. A kill, a pause or a resume sends its signal, and returns only once the whole
+//! tree shows the effect. The `until_…` functions at the end of this file wait for that.
+//!
+//! A process that ends unexpectedly is reported as an `ExitEvent`. Each process has an
+//! `ExitRequest`, which says what is expected:
+//!
+//! | `ExitRequest` | expected end |
+//! |---|---|
+//! | `Nothing` | none |
+//! | `Stop` | an orderly exit |
+//! | `Kill` | death by SIGKILL |
+//! | `Crash(code)` | an exit with this code, at a crash point that the harness has set |
+//! | `Try` | any, even a crash |
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,12 +45,11 @@ use crate::vocabulary::Node;
 
 /// The time that a signal may take to have an effect. A thread in a slow fsync neither stops nor
 /// dies before the fsync returns.
-const CONFIRM: Duration = Duration::from_secs(10);
+const CONFIRM_MAX: Duration = Duration::from_secs(10);
 
 /// The longest wait for a node to stop, before `pause` tries again.
 const STOP_WAIT_MAX: Duration = Duration::from_millis(800);
-/// The longest time for which `pause` lets blocking children run between two attempts. A child
-/// blocks its parent from stopping between `vfork` and `exec`.
+/// The longest time for which `pause` lets a child of `vfork` run between two attempts.
 const RUN_TIME_MAX: Duration = Duration::from_millis(64);
 
 /// Starts and controls the node processes of one cluster.
@@ -71,7 +86,7 @@ impl NodeEntry {
 impl Supervisor {
     /// Creates a supervisor without nodes, and a channel for unexpected ends of processes.
     pub fn new() -> Result<(Self, mpsc::UnboundedReceiver<ExitEvent>), ProcessError> {
-        let (events, announced) = mpsc::unbounded_channel();
+        let (events, receiver) = mpsc::unbounded_channel();
         let (spawner, guardian) = Spawner::with_guardian().map_err(ProcessError::Supervisor)?;
         let supervisor = Supervisor {
             nodes: Mutex::default(),
@@ -80,7 +95,7 @@ impl Supervisor {
             starting: tokio::sync::Mutex::default(),
             spawner,
         };
-        Ok((supervisor, announced))
+        Ok((supervisor, receiver))
     }
 
     /// Starts a node and returns its process id. [`Processes::restart`] uses the same command.
@@ -88,7 +103,8 @@ impl Supervisor {
         self.start_at(node, command, NodeSetup::default())
     }
 
-    /// Like [`Supervisor::start`], with other properties, which restarts also use.
+    /// Like [`Supervisor::start`], with a setup such as a network namespace or a fake clock.
+    /// Restarts use it too.
     pub fn start_at(
         &self,
         node: Node,
@@ -103,7 +119,7 @@ impl Supervisor {
         node: Node,
         command: NodeCommand,
         setup: NodeSetup,
-        asked: ExitRequest,
+        exit_request: ExitRequest,
     ) -> Result<u32, ProcessError> {
         let _one_at_a_time = self.starting.lock().await;
         if let ProcessState::Running { pid } | ProcessState::Stopped { pid } = self.state(node) {
@@ -119,8 +135,8 @@ impl Supervisor {
         let spawned = spawned.await.map_err(failed)?;
         let (log, events) = (command.log.clone(), self.events.clone());
         let guardian = self.guardian.clone();
-        let child =
-            NodeProcess::watch(node, log, spawned, events, guardian, asked).map_err(failed)?;
+        let child = NodeProcess::watch(node, log, spawned, events, guardian, exit_request)
+            .map_err(failed)?;
 
         let pid = child.pid;
         let entry = NodeEntry {
@@ -138,10 +154,15 @@ impl Supervisor {
         Box::pin(self.stop_by(self.stop_signal(node), node, grace))
     }
 
-    async fn stop_by(&self, by: Signal, node: Node, grace: Duration) -> Result<Exit, ProcessError> {
+    async fn stop_by(
+        &self,
+        stop_signal: Signal,
+        node: Node,
+        grace: Duration,
+    ) -> Result<Exit, ProcessError> {
         let child = self.child(node)?;
         // SIGCONT lets a paused node handle the stop signal.
-        for signal in [by, Signal::SIGCONT] {
+        for signal in [stop_signal, Signal::SIGCONT] {
             match child.signal(signal, Some(ExitRequest::Stop)) {
                 Ok(()) | Err(Errno::ESRCH) => {}
                 Err(source) => return Err(ProcessError::Signal { node, source }),
@@ -167,11 +188,11 @@ impl Supervisor {
     /// Returns the last lines of the node's log files, and of the output of its latest process.
     pub fn last_lines(&self, node: Node) -> Vec<String> {
         let logs = self.nodes.lock().get(&node).map(NodeEntry::newest_logs);
-        let beside = logs.into_iter().flatten();
+        let files = logs.into_iter().flatten();
         // Look at each log file from its start, offset 0.
-        let beside = beside.flat_map(|log| last_lines_of(&log, 0));
-        let own = self.child(node).map(|child| child.last_lines());
-        beside.chain(own.unwrap_or_default()).collect()
+        let of_files = files.flat_map(|log| last_lines_of(&log, 0));
+        let of_output = self.child(node).map(|child| child.last_lines());
+        of_files.chain(of_output.unwrap_or_default()).collect()
     }
 
     fn stop_signal(&self, node: Node) -> Signal {
@@ -180,11 +201,15 @@ impl Supervisor {
         own.unwrap_or(Signal::SIGTERM)
     }
 
-    async fn restart(&self, node: Node, asked: ExitRequest) -> Result<u32, ProcessError> {
+    async fn restart_with(
+        &self,
+        node: Node,
+        exit_request: ExitRequest,
+    ) -> Result<u32, ProcessError> {
         let known = |entry: &NodeEntry| (entry.command.clone(), entry.setup.clone());
         let known = self.nodes.lock().get(&node).map(known);
         let (command, setup) = known.ok_or(ProcessError::Absent { node })?;
-        self.start_one(node, command, setup, asked).await
+        self.start_one(node, command, setup, exit_request).await
     }
 
     fn child(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
@@ -192,6 +217,7 @@ impl Supervisor {
         child.ok_or(ProcessError::Absent { node })
     }
 
+    /// Like `child`, but fails if the process has exited.
     fn living(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
         let child = self.child(node)?;
         match child.state() {
@@ -315,7 +341,7 @@ impl Processes for Supervisor {
     }
 
     fn restart_may_exit(&self, node: Node) -> ProcessFuture<'_, u32> {
-        Box::pin(self.restart(node, ExitRequest::Stop))
+        Box::pin(self.restart_with(node, ExitRequest::Stop))
     }
 
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit> {
@@ -329,23 +355,25 @@ impl Processes for Supervisor {
     }
 
     fn restart(&self, node: Node) -> ProcessFuture<'_, u32> {
-        Box::pin(self.restart(node, ExitRequest::Nothing))
+        Box::pin(self.restart_with(node, ExitRequest::Nothing))
     }
 
     /// Restarts a node that may refuse its data, so that any end is expected.
     fn restart_in_doubt(&self, node: Node) -> ProcessFuture<'_, u32> {
-        Box::pin(self.restart(node, ExitRequest::Try))
+        Box::pin(self.restart_with(node, ExitRequest::Try))
     }
 
     fn expect_exit(&self, node: Node, code: Option<i32>) -> Result<(), ProcessError> {
-        let asked = code.map_or(ExitRequest::Nothing, ExitRequest::Crash);
-        self.living(node).map(|child| child.expect(asked))
+        let exit_request = code.map_or(ExitRequest::Nothing, ExitRequest::Crash);
+        self.living(node).map(|child| child.expect(exit_request))
     }
 
+    /// Stops all threads of the node. One SIGSTOP may not be enough, so this repeats it, with ever
+    /// longer waits.
     fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
-            let deadline = Instant::now() + CONFIRM;
+            let deadline = Instant::now() + CONFIRM_MAX;
             let mut stop_wait = Duration::from_millis(50);
             let mut run_time = Duration::from_millis(2);
             loop {
@@ -353,11 +381,11 @@ impl Processes for Supervisor {
                 // A process that waits for the harness's reply to a sync stops only after that
                 // reply.
                 self.disk(node).iter().for_each(|disk| disk.release());
-                if let Some(seen) = until_stopped(&child, stop_wait).await {
+                if let Some(counts) = until_stopped(&child, stop_wait).await {
                     return Ok(PauseInfo {
                         pid: child.pid,
-                        processes: seen.processes,
-                        threads: seen.threads,
+                        processes: counts.processes,
+                        threads: counts.threads,
                     });
                 }
                 if let ProcessState::Exited { exit, .. } = child.state() {
@@ -366,9 +394,10 @@ impl Processes for Supervisor {
                 if Instant::now() >= deadline {
                     return Err(unconfirmed(node, "stopped"));
                 }
-                // Between vfork and exec, a process blocks its parent. If it is stopped there, the
-                // parent never stops. So such a child continues briefly, and the parent stops as soon
-                // as it can. The others stay stopped, because the delay may only be a slow sync.
+                // A parent is blocked in `vfork` until its child calls `exec`. If the signal has
+                // stopped the child before that, the parent can never stop. So let such children
+                // run briefly. All other processes stay stopped, because the cause of the delay may
+                // just be a slow sync.
                 child.tree.unblock_parents();
                 sleep(run_time).await;
                 run_time = (run_time * 2).min(RUN_TIME_MAX);
@@ -380,19 +409,19 @@ impl Processes for Supervisor {
     fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
-            let late = || unconfirmed(node, "running");
+            let timed_out = || unconfirmed(node, "running");
             let was_stopped = matches!(child.state(), ProcessState::Stopped { .. });
             send(&child, Signal::SIGCONT, None).await?;
             let continued = |state: &ProcessState| !matches!(state, ProcessState::Stopped { .. });
-            let state = child.until(CONFIRM, continued).await;
-            if let ProcessState::Exited { exit, .. } = state.ok_or_else(late)? {
+            let state = child.until(CONFIRM_MAX, continued).await;
+            if let ProcessState::Exited { exit, .. } = state.ok_or_else(timed_out)? {
                 return Err(ProcessError::Dead { node, exit });
             }
-            let run = |seen: &ThreadCounts| seen.threads > 0 && seen.stopped == 0;
-            let all = until_counts(&child.tree, CONFIRM, run).await;
+            let all_run = |counts: &ThreadCounts| counts.threads > 0 && counts.stopped == 0;
+            let all = until_counts(&child.tree, CONFIRM_MAX, all_run).await;
             Ok(ResumeInfo {
                 pid: child.pid,
-                threads: all.ok_or_else(late)?.threads,
+                threads: all.ok_or_else(timed_out)?.threads,
                 was_stopped,
             })
         })
@@ -406,18 +435,19 @@ impl Drop for Supervisor {
             let _ = entry.child.signal(Signal::SIGKILL, Some(ExitRequest::Kill));
         }
         for entry in nodes.values() {
-            entry.child.join(CONFIRM);
+            entry.child.join(CONFIRM_MAX);
         }
     }
 }
 
+/// Sends a signal to a node. With an `exit_request`, also changes which end is expected.
 async fn send(
     child: &NodeProcess,
     signal: Signal,
-    asked: Option<ExitRequest>,
+    exit_request: Option<ExitRequest>,
 ) -> Result<(), ProcessError> {
     let node = child.node;
-    match child.signal(signal, asked) {
+    match child.signal(signal, exit_request) {
         // The process has just ended, and its exit status will follow.
         Err(Errno::ESRCH) => {
             let exit = exit_of(child).await?;
@@ -431,7 +461,7 @@ fn unconfirmed(node: Node, expected: &'static str) -> ProcessError {
     ProcessError::Unconfirmed {
         node,
         expected,
-        limit_ms: CONFIRM.as_millis() as u64,
+        limit_ms: CONFIRM_MAX.as_millis() as u64,
     }
 }
 
@@ -439,7 +469,7 @@ fn unconfirmed(node: Node, expected: &'static str) -> ProcessError {
 async fn until_dead(child: &NodeProcess) -> Result<KillInfo, ProcessError> {
     let (node, pid) = (child.node, child.pid);
     let exit = exit_of(child).await?;
-    let gone = until_counts(&child.tree, CONFIRM, |seen| seen.processes == 0);
+    let gone = until_counts(&child.tree, CONFIRM_MAX, |counts| counts.processes == 0);
     gone.await.ok_or_else(|| unconfirmed(node, "dead"))?;
     // An orderly exit that coincides with the kill is accepted too. Only a crash is an error.
     match exit.by_kill() || exit.in_order() {
@@ -450,7 +480,7 @@ async fn until_dead(child: &NodeProcess) -> Result<KillInfo, ProcessError> {
 }
 
 async fn exit_of(child: &NodeProcess) -> Result<Exit, ProcessError> {
-    let exit = timeout(CONFIRM, child.ended()).await;
+    let exit = timeout(CONFIRM_MAX, child.ended()).await;
     exit.map_err(|_| unconfirmed(child.node, "dead"))
 }
 
@@ -460,13 +490,14 @@ async fn until_stopped(child: &NodeProcess, limit: Duration) -> Option<ThreadCou
     let is_stopped = |state: &ProcessState| matches!(state, ProcessState::Stopped { .. });
     let settled = |state: &ProcessState| !matches!(state, ProcessState::Running { .. });
     child.until(limit, settled).await.filter(is_stopped)?;
-    let stand_still = |seen: &ThreadCounts| seen.threads > 0 && seen.stopped == seen.threads;
+    let stand_still =
+        |counts: &ThreadCounts| counts.threads > 0 && counts.stopped == counts.threads;
     let all = until_counts(&child.tree, limit, stand_still).await;
     all.filter(|_| is_stopped(&child.state()))
 }
 
 /// Polls a node's threads until their counts satisfy `wanted`. Polling is needed because the kernel
-/// only reports changes of the first process.
+/// only reports changes of the main process.
 async fn until_counts(
     tree: &Arc<ProcessTree>,
     limit: Duration,
@@ -476,9 +507,9 @@ async fn until_counts(
     loop {
         let tree = Arc::clone(tree);
         let census = tokio::task::spawn_blocking(move || tree.census());
-        let seen = census.await.ok()?;
-        if wanted(&seen) {
-            return Some(seen);
+        let counts = census.await.ok()?;
+        if wanted(&counts) {
+            return Some(counts);
         }
         if Instant::now() >= deadline {
             return None;

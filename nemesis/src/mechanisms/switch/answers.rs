@@ -1,9 +1,16 @@
-//! Loses or delays responses in the packet switch: all responses on a link, or only those to
-//! requests that contain certain bytes.
+//! The faults `lost-answers` and `late-answers`. They let a request through, and lose or delay its
+//! response, so that the client does not know whether the request took effect. A fault can hit all
+//! responses on its links, unless it has a *selective* filter. That limits it to requests that
+//! contain certain bytes, such as `COMMIT`, or to a number of hits.
 //!
-//! The switch knows no application protocol. The side that has accepted a connection sends the
-//! responses, and the response to a request is that side's first data that acknowledges the
-//! request.
+//! The packet switch of the virtual network calls two methods for a packet:
+//!
+//! 1. `observe` learns which side of a connection is the server, and finds the matching requests.
+//! 2. `decide` returns the *fate* of the packet, if a fault applies to it.
+//!
+//! The switch knows no application protocol, so it relies on TCP. The side that has accepted a
+//! connection sends the responses. The response to a request is that side's first data that
+//! acknowledges the request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -21,7 +28,9 @@ type ConnectionId = (Link, PortPair);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerFate {
+    /// The switch resets the connection. TCP would retransmit a response that was only dropped.
     Lost,
+    /// The switch holds the packet until this time.
     Late(Instant),
 }
 
@@ -29,16 +38,19 @@ pub enum AnswerFate {
 #[derive(Default)]
 pub struct AnswerFaults {
     faults: Vec<AnswerFault>,
-    /// The ports at which the sender of a link has accepted connections.
+    /// The ports of servers, each with the link on which responses leave that port.
     server_ports: BTreeSet<(Link, [u8; 2])>,
     hits: BTreeMap<(Link, FaultKind), u64>,
 }
 
 struct AnswerFault {
+    /// The links that the fault applies to, in the direction of the responses.
     links: Vec<Link>,
     kind: FaultKind,
+    /// The percentage of responses to lose, or the delay in milliseconds.
     strength: Strength,
-    /// The filter for requests. Its `times` counts down with each hit.
+    /// `to` has the bytes that a request must contain. `times` is the number of hits that are left,
+    /// and counts down. Either may be `None`, for no restriction.
     filter: RequestFilter,
     connections: BTreeMap<ConnectionId, Connection>,
 }
@@ -50,9 +62,9 @@ struct Connection {
     /// packets.
     tail: Vec<u8>,
     /// The sequence number that follows `tail`.
-    next: Option<u32>,
-    /// The sequence number after a matching request that has no response yet.
-    awaited: Option<u32>,
+    tail_end: Option<u32>,
+    /// The sequence number after the first matching request that has no response yet.
+    awaited_ack: Option<u32>,
     /// The fate of the last response that was hit. Later packets must not overtake that response.
     fate: Option<AnswerFate>,
 }
@@ -99,12 +111,12 @@ impl AnswerFaults {
         };
         let mut ports = tcp.connection(packet);
         if tcp.accepts_connection(packet) {
-            self.server_ports.insert((link, [ports[0], ports[1]]));
+            self.server_ports.insert((link, source_port(ports)));
             return;
         }
 
-        // Faults and connections are keyed by the direction of the responses, so reverse the link
-        // and the ports.
+        // Treat the packet as a request. Faults and connections are keyed by the direction of the
+        // responses, so reverse the link, and swap the two ports of two bytes each.
         let back = Link {
             from: link.to,
             to: link.from,
@@ -140,7 +152,8 @@ impl AnswerFaults {
         // responses of one connection.
         let tcp = TcpSegment::parse(packet);
         let ports = tcp.map(|tcp| tcp.connection(packet)).unwrap_or_default();
-        if tcp.is_some() && !self.server_ports.contains(&(link, [ports[0], ports[1]])) {
+        let is_from_server = self.server_ports.contains(&(link, source_port(ports)));
+        if tcp.is_some() && !is_from_server {
             return None;
         }
 
@@ -149,6 +162,7 @@ impl AnswerFaults {
             if fault.try_hit((link, ports), packet, rng) {
                 *self.hits.entry((link, fault.kind)).or_default() += 1;
             }
+            // A fate belongs to the connection, so it also applies to packets that were not hit.
             match fault.connections.get(&(link, ports)).and_then(|it| it.fate) {
                 Some(AnswerFate::Lost) => return Some(AnswerFate::Lost),
                 Some(AnswerFate::Late(due)) if due > Instant::now() => {
@@ -159,6 +173,11 @@ impl AnswerFaults {
         }
         fate
     }
+}
+
+/// Returns the port from which a packet was sent, which comes first in the pair.
+fn source_port(ports: PortPair) -> [u8; 2] {
+    [ports[0], ports[1]]
 }
 
 impl AnswerFault {
@@ -173,21 +192,23 @@ impl AnswerFault {
             return false;
         }
 
-        let amount = self.strength.number();
         if self.kind == FaultKind::LostAnswers {
+            let percent = self.strength.number();
             // Losing a response resets its connection, so only TCP data can be lost. Datagrams can
             // only be delayed.
             let has_data = TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet));
-            if !has_data || rng.next_u32() % 100 >= amount {
+            if !has_data || rng.next_u32() % 100 >= percent {
                 return false;
             }
             connection.fate = Some(AnswerFate::Lost);
         } else if self.filter.is_selective() {
             // Use the exact delay, because a test that selects its request also relies on the
             // timing.
-            connection.delay(Duration::from_millis(amount.into()));
+            let delay_ms = self.strength.number();
+            connection.delay(Duration::from_millis(delay_ms.into()));
         } else {
-            connection.delay(draw_delay(amount, rng));
+            let mean_ms = self.strength.number();
+            connection.delay(draw_delay(mean_ms, rng));
         }
 
         self.filter.times = self.filter.times.map(|left| left - 1);
@@ -197,11 +218,14 @@ impl AnswerFault {
 
 impl Connection {
     /// Scans the data of a request packet for the pattern. After a match, the connection awaits a
-    /// response.
-    fn read_request(&mut self, number: u32, data: &[u8], pattern: Option<&BytePattern>) {
-        // Skip retransmitted bytes, which are not a new request. A negative count means a gap,
-        // which no pattern spans.
-        let repeated = self.next.map_or(0, |next| next.wrapping_sub(number) as i32);
+    /// response. `sequence` is the TCP sequence number of the first byte of `data`.
+    fn read_request(&mut self, sequence: u32, data: &[u8], pattern: Option<&BytePattern>) {
+        // Count the leading bytes of `data` that were seen before. They are a retransmission, and
+        // not a new request. A negative count means that bytes are missing between `tail` and
+        // `data`, so no match may span the two.
+        let repeated = self
+            .tail_end
+            .map_or(0, |end| end.wrapping_sub(sequence) as i32);
         if repeated >= data.len() as i32 {
             return;
         }
@@ -209,11 +233,12 @@ impl Connection {
             self.tail.clear();
         }
         self.tail.extend(&data[repeated.max(0) as usize..]);
-        self.next = Some(number.wrapping_add(data.len() as u32));
+        self.tail_end = Some(sequence.wrapping_add(data.len() as u32));
 
+        // Without a pattern, search for the empty one, which every request contains.
         let pattern = pattern.map_or(&[][..], BytePattern::bytes);
         if memchr::memmem::find(&self.tail, pattern).is_some() {
-            self.awaited = self.awaited.or(self.next);
+            self.awaited_ack = self.awaited_ack.or(self.tail_end);
         }
 
         // Keep just enough bytes to find a pattern that continues in the next packet.
@@ -226,11 +251,13 @@ impl Connection {
         let Some(tcp) = TcpSegment::parse(packet).filter(|tcp| tcp.has_data(packet)) else {
             return false;
         };
-        self.awaited
+        self.awaited_ack
             .take_if(|end| tcp.acknowledges(packet, *end))
             .is_some()
     }
 
+    /// Holds the connection's responses for `time` from now, or for as long as an earlier delay
+    /// lasts.
     fn delay(&mut self, time: Duration) {
         let mut due = Instant::now() + time;
         if let Some(AnswerFate::Late(earlier)) = self.fate {

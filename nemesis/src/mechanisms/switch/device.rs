@@ -1,5 +1,6 @@
-//! Creates network devices whose other end belongs to this process. The *switch* is the thread of
-//! the harness that forwards all packets between the nodes.
+//! Creates the network devices of the virtual network. Each node has a network namespace with one
+//! device, whose other end belongs to the harness. The *switch*, a thread of the harness, forwards
+//! all packets between these ends, and so can drop or delay them.
 //!
 //! A *port* is this process's end of a device. There are two kinds, and both carry a
 //! `virtio_net_hdr` followed by an Ethernet frame.
@@ -9,7 +10,16 @@
 //!   socket. This kind needs no device file.
 //!
 //! No device uses ARP, so each frame has the device's own Ethernet address as both source and
-//! destination. Only [`Port`] sees these frames.
+//! destination. The switch needs no Ethernet header, so [`Port`] strips it on reading, and adds it
+//! on writing:
+//!
+//! ```text
+//! device    virtio_net_hdr | Ethernet header | IP packet
+//! switch    virtio_net_hdr | IP packet
+//! ```
+//!
+//! The file has helpers for namespaces first, then `Port`, then the creation of the two kinds of
+//! device, and last the wrappers for netlink and `ioctl`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Error, IoSlice, IoSliceMut, Read, Result, Write};
@@ -24,11 +34,13 @@ use nix::sched::{CloneFlags, setns, unshare};
 
 pub use crate::mechanisms::netns::Kind;
 
+/// The name of a node's device, except in a container.
 const DEVICE: &str = "net0";
 
-/// The device name that the entry points of images expect. A real device may have this name too, so
-/// only a container's new namespace gets it. [`remove`] may run in any namespace, and looks only
-/// for `DEVICE`.
+/// The name of a container's device, which the entry points of images expect.
+///
+/// Other devices do not get this name, because [`remove`] deletes by name, and may run in a
+/// namespace that has a real `eth0`.
 const CONTAINER_DEVICE: &str = "eth0";
 
 /// The size of the `virtio_net_hdr` in front of each packet.
@@ -46,10 +58,14 @@ const RTM_NEWLINKPROP: u16 = 108;
 const IFLA_PROP_LIST: u16 = 52;
 const IFLA_ALT_IFNAME: u16 = 53;
 
+// The sizes of an Ethernet header, a `struct nlmsghdr` and a `struct ifinfomsg`.
 const ETHERNET_HEADER: usize = 14;
+const NETLINK_HEADER: u32 = 16;
+const LINK_HEADER: usize = 16;
 
-/// The addresses and masks of multicast, and of the broadcast to all hosts. A process has no
-/// default route, so without these routes a program would have to name the device.
+/// The addresses and masks of multicast, and of the broadcast to all hosts. A node outside a
+/// container has no default route. Without these routes, its program would have to name the device
+/// to send such packets.
 const GROUP_ROUTES: [(Ipv4Addr, Ipv4Addr); 2] = [
     (Ipv4Addr::new(224, 0, 0, 0), Ipv4Addr::new(240, 0, 0, 0)),
     (Ipv4Addr::BROADCAST, Ipv4Addr::BROADCAST),
@@ -62,8 +78,8 @@ pub fn usable() -> Result<Kind> {
             unshare(CloneFlags::CLONE_NEWNET)?;
             let far_side = far_side(kind)?;
             // The namespace is thrown away, so any address will do.
-            let (address, stays) = (Ipv4Addr::new(10, 77, 0, 1), false);
-            Port::open(kind, address, &far_side, stays)?;
+            let (address, is_persistent) = (Ipv4Addr::new(10, 77, 0, 1), false);
+            Port::open(kind, address, &far_side, is_persistent)?;
             Ok(kind)
         })
     };
@@ -114,9 +130,11 @@ fn disable_ipv6() {
 /// This process's end of a device.
 #[derive(Debug)]
 pub struct Port {
+    /// The TAP descriptor or the packet socket, on which frames are read and written.
     pub(super) data: File,
     pub(super) address: Ipv4Addr,
     name: &'static str,
+    /// A socket in the device's namespace. An `ioctl` on it configures the device from any thread.
     control: OwnedFd,
     /// The Ethernet header of every packet for the device.
     ethernet: Vec<u8>,
@@ -124,10 +142,15 @@ pub struct Port {
 
 impl Port {
     /// Creates a device with this address in the calling thread's namespace. A TAP device normally
-    /// vanishes when its port is closed. With `stays`, it is removed together with its namespace
-    /// instead, which takes the kernel less time.
-    pub fn open(kind: Kind, address: Ipv4Addr, far_side: &OwnedFd, stays: bool) -> Result<Port> {
-        let port = Port::open_named(DEVICE, kind, address, far_side, stays)?;
+    /// vanishes when its port is closed. With `is_persistent`, it is removed together with its
+    /// namespace instead, which takes the kernel less time.
+    pub fn open(
+        kind: Kind,
+        address: Ipv4Addr,
+        far_side: &OwnedFd,
+        is_persistent: bool,
+    ) -> Result<Port> {
+        let port = Port::open_named(DEVICE, kind, address, far_side, is_persistent)?;
         for (network, mask) in GROUP_ROUTES {
             port.add_route(network, mask, None)?;
         }
@@ -143,20 +166,20 @@ impl Port {
     ) -> Result<Port> {
         // With an IPv6 address, `localhost` would resolve to ::1 first.
         disable_ipv6();
-        let stays = true;
-        let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, stays)?;
+        let is_persistent = true;
+        let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, is_persistent)?;
         // A gateway outside the device's /24 subnet needs a route of its own.
         if address.octets()[..3] != gateway.octets()[..3] {
             port.add_route_to(gateway)?;
         }
         port.add_route(Ipv4Addr::UNSPECIFIED, Ipv4Addr::UNSPECIFIED, Some(gateway))?;
 
-        // Add `net0` as an alternative name. Users' files that were written for earlier releases
-        // may refer to it.
+        // Add `net0` as an alternative name, because users' files for earlier releases may refer to
+        // it. `change` and `index` use that name too.
         let name = attribute(libc::IFLA_IFNAME, &c_string(CONTAINER_DEVICE));
         let other_name = attribute(IFLA_ALT_IFNAME, &c_string(DEVICE));
         let properties = attribute(IFLA_PROP_LIST | libc::NLA_F_NESTED as u16, &other_name);
-        netlink(RTM_NEWLINKPROP, 0, &[name, properties].concat())?;
+        send_link_request(RTM_NEWLINKPROP, 0, &[name, properties].concat())?;
         Ok(port)
     }
 
@@ -165,10 +188,10 @@ impl Port {
         kind: Kind,
         address: Ipv4Addr,
         far_side: &OwnedFd,
-        stays: bool,
+        is_persistent: bool,
     ) -> Result<Port> {
         let data = match kind {
-            Kind::Tun => open_tap(name, stays)?,
+            Kind::Tun => open_tap(name, is_persistent)?,
             Kind::Packet => open_packet(name, address, far_side)?,
         };
 
@@ -251,7 +274,8 @@ impl Port {
         ioctl(&self.control, libc::SIOCETHTOOL as _, &mut request)
     }
 
-    /// Reads a packet without its Ethernet header.
+    /// Reads a `virtio_net_hdr` and its IP packet into `buffer`, and returns their size. Returns
+    /// `None` if no frame is waiting, or the read fails.
     pub(super) fn read(&self, buffer: &mut [u8]) -> Option<usize> {
         let (header, packet) = buffer.split_at_mut(HEADER);
         let ethernet = &mut [0; ETHERNET_HEADER];
@@ -260,7 +284,8 @@ impl Port {
         size.checked_sub(ETHERNET_HEADER)
     }
 
-    /// Writes a packet. A full device drops the packet, as a real device would.
+    /// Writes a packet in the form that `read` returns. A full device drops the packet, as a real
+    /// device would.
     pub(super) fn write(&self, packet: &[u8]) {
         let (header, packet) = packet.split_at(HEADER);
         let parts = [header, &self.ethernet, packet].map(IoSlice::new);
@@ -271,7 +296,7 @@ impl Port {
 /// Removes the device from the calling thread's namespace, if there is one.
 pub fn remove() {
     let name = attribute(libc::IFLA_IFNAME, &c_string(DEVICE));
-    let _ = netlink(libc::RTM_DELLINK, 0, &name);
+    let _ = send_link_request(libc::RTM_DELLINK, 0, &name);
 }
 
 /// Sets attributes of the device in the calling thread's namespace.
@@ -281,7 +306,7 @@ pub(super) fn change(attributes: &[u8]) -> Result<()> {
 
 fn change_named(name: &str, attributes: &[u8]) -> Result<()> {
     let name = attribute(libc::IFLA_IFNAME, &c_string(name));
-    netlink(libc::RTM_SETLINK, 0, &[&name, attributes].concat())
+    send_link_request(libc::RTM_SETLINK, 0, &[&name, attributes].concat())
 }
 
 /// Returns the index of the device in the calling thread's namespace.
@@ -291,7 +316,7 @@ pub(super) fn index() -> u32 {
 }
 
 /// Creates a TAP device in the namespace of the calling thread.
-fn open_tap(name: &str, stays: bool) -> Result<File> {
+fn open_tap(name: &str, is_persistent: bool) -> Result<File> {
     let mut options = OpenOptions::new();
     options.custom_flags(libc::O_NONBLOCK);
     let tun = options.read(true).write(true).open("/dev/net/tun")?;
@@ -303,7 +328,7 @@ fn open_tap(name: &str, stays: bool) -> Result<File> {
     let offload = libc::TUN_F_CSUM | libc::TUN_F_TSO4;
     for (call, number) in [
         (libc::TUNSETOFFLOAD, offload as libc::c_ulong),
-        (libc::TUNSETPERSIST, stays.into()),
+        (libc::TUNSETPERSIST, is_persistent.into()),
     ] {
         // SAFETY: both calls take a number.
         Errno::result(unsafe { libc::ioctl(tun.as_raw_fd(), call as _, number) })?;
@@ -342,10 +367,11 @@ fn open_packet(name: &str, address: Ipv4Addr, far_side: &OwnedFd) -> Result<File
     })
 }
 
+/// Creates a pair of devices: `name` in the calling thread's namespace, and `peer` in `far_side`.
 fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
     let in_namespace = far_side.as_raw_fd().to_ne_bytes();
     let peer = [
-        vec![0; 16], // struct ifinfomsg
+        vec![0; LINK_HEADER],
         attribute(libc::IFLA_IFNAME, &c_string(peer)),
         attribute(libc::IFLA_NET_NS_FD, &in_namespace),
     ];
@@ -359,7 +385,7 @@ fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
         attribute(libc::IFLA_LINKINFO, &info.concat()),
     ];
     let flags = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-    netlink(libc::RTM_NEWLINK, flags, &body.concat())
+    send_link_request(libc::RTM_NEWLINK, flags, &body.concat())
 }
 
 /// Encodes a netlink attribute: its length, its type, and its value padded to four bytes.
@@ -375,24 +401,26 @@ fn c_string(name: &str) -> Vec<u8> {
     [name.as_bytes(), &[0]].concat()
 }
 
-/// Sends a netlink request about a device.
-fn netlink(what: u16, flags: i32, attributes: &[u8]) -> Result<()> {
-    let header = [0; 16]; // struct ifinfomsg
-    send_netlink(what, flags, &[&header, attributes].concat())
+/// Sends a netlink request about a device. The `attributes` name the device, so the header for its
+/// index and flags stays zero.
+fn send_link_request(message_type: u16, flags: i32, attributes: &[u8]) -> Result<()> {
+    let header = [0; LINK_HEADER];
+    send_netlink(message_type, flags, &[&header, attributes].concat())
 }
 
-pub(super) fn send_netlink(what: u16, flags: i32, body: &[u8]) -> Result<()> {
+/// Sends any routing request to the kernel, and waits for its acknowledgement.
+pub(super) fn send_netlink(message_type: u16, flags: i32, body: &[u8]) -> Result<()> {
     let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK | flags) as u16;
-    let length = 16 + body.len() as u32;
+    let length = NETLINK_HEADER + body.len() as u32;
     let mut message = length.to_ne_bytes().to_vec();
-    message.extend(what.to_ne_bytes());
+    message.extend(message_type.to_ne_bytes());
     message.extend(flags.to_ne_bytes());
-    message.extend([0; 8]); // number and port
+    message.extend([0; 8]); // the sequence number and the sender's id
     message.extend(body);
-    let mut netlink = File::from(socket(libc::AF_NETLINK, libc::SOCK_RAW)?);
+    let mut kernel = File::from(socket(libc::AF_NETLINK, libc::SOCK_RAW)?);
     let mut answer = [0_u8; 1024];
-    netlink.write_all(&message)?;
-    let _ = netlink.read(&mut answer)?;
+    kernel.write_all(&message)?;
+    let _ = kernel.read(&mut answer)?;
     // The acknowledgement has a negated error code after its 16-byte header.
     match i32::from_ne_bytes([answer[16], answer[17], answer[18], answer[19]]) {
         0 => Ok(()),
@@ -400,6 +428,7 @@ pub(super) fn send_netlink(what: u16, flags: i32, body: &[u8]) -> Result<()> {
     }
 }
 
+/// Brings a device up, as `ip link set DEVICE up` does, and sets these further `IFF_` flags.
 pub(in crate::mechanisms) fn set_up(device: &str, flags: i32) -> Result<()> {
     let mut request = if_request(device);
     request.ifr_ifru.ifru_flags = (libc::IFF_UP | flags) as libc::c_short;
@@ -407,6 +436,7 @@ pub(in crate::mechanisms) fn set_up(device: &str, flags: i32) -> Result<()> {
     ioctl(&handle, libc::SIOCSIFFLAGS as _, &mut request)
 }
 
+/// Gives a device its address in a /24 subnet. `handle` is any socket in the device's namespace.
 fn give_address(handle: &OwnedFd, name: &str, address: Ipv4Addr) -> Result<()> {
     let mask = Ipv4Addr::new(255, 255, 255, 0);
     for (call, given) in [
@@ -431,6 +461,7 @@ fn socket_address(given: Ipv4Addr) -> libc::sockaddr {
     }
 }
 
+/// Returns an argument for `ioctl` that names the device, and is otherwise zero.
 fn if_request(device: &str) -> libc::ifreq {
     // SAFETY: an all-zero request is valid.
     let mut request: libc::ifreq = unsafe { mem::zeroed() };

@@ -3,6 +3,18 @@
 //! applies the rules of their link, and writes them to the receiver. All clients share one device,
 //! which has the node number `HARNESS`.
 //!
+//! A packet takes these steps, all in `SwitchFabric`:
+//!
+//! 1. `forward` reads it from the sender's port.
+//! 2. `route` finds the receiver, and so the link.
+//! 3. `apply_faults` drops it, delays it, resets its connection, or lets it pass.
+//! 4. `write` puts it on the receiver's port.
+//!
+//! A packet can wait in two places between steps 3 and 4. A delayed packet waits in the
+//! `DelayQueue`, for `deliver_due`. And a cut that silently drops packets keeps one of each TCP
+//! connection in the link's rules, for `deliver_stopped`. At the heal, that packet wakes its
+//! connection, which would otherwise stay silent until TCP's next retransmission.
+//!
 //! A *probe* is a datagram with which the harness tests whether a link is cut. A *call* is a TCP
 //! connection that one node has opened to another.
 
@@ -50,6 +62,7 @@ pub(super) struct SwitchFabric {
     /// The delayed packets. Lock this before `state`.
     queue: Mutex<DelayQueue>,
     state: Mutex<FabricState>,
+    /// The nodes that have lost power. The switch hides their kernels' packets from their peers.
     power: Mutex<PowerStates>,
     /// The node of each address.
     owners: RwLock<BTreeMap<Ipv4Addr, Node>>,
@@ -57,10 +70,13 @@ pub(super) struct SwitchFabric {
     localhost_ports: RwLock<BTreeMap<u16, Ipv4Addr>>,
 }
 
+/// The faults that are in force on the links, and the traffic that the switch has observed.
 pub(super) struct FabricState {
     links: BTreeMap<Link, LinkRules>,
+    /// The faults that lose or delay only responses: the data from the side that accepted a
+    /// connection.
     pub answers: AnswerFaults,
-    /// The probes that have ended, by number.
+    /// The results of the probes that have ended, by the number that each probe carries.
     pub probes: BTreeMap<u64, Probe>,
     /// The times at which clients have sent something to a node.
     pub client_times: Vec<Instant>,
@@ -70,15 +86,16 @@ pub(super) struct FabricState {
 }
 
 impl FabricState {
+    /// Returns the calls of each node to each peer that has accepted any.
     pub fn observed_calls(&self) -> Vec<ObservedCalls> {
         let among_nodes = |link: &Link| link.from != HARNESS && link.to != HARNESS;
         let mut calls = Vec::new();
         // A connection is counted on the link that accepts it, so the call is the reverse link.
-        for (answers, rules) in &self.links {
-            if rules.accepted > 0 && among_nodes(answers) {
+        for (accepting, rules) in &self.links {
+            if rules.accepted > 0 && among_nodes(accepting) {
                 let link = Link {
-                    from: answers.to,
-                    to: answers.from,
+                    from: accepting.to,
+                    to: accepting.from,
                 };
                 calls.push(ObservedCalls {
                     link,
@@ -131,13 +148,17 @@ impl FabricState {
     }
 }
 
+/// The delayed packets of all links.
 struct DelayQueue {
+    /// The source of all random choices about packets, also about those that are not delayed.
     rng: ChaCha8Rng,
     waiting: BinaryHeap<DelayedPacket>,
-    count: u64,
+    /// The serial number of the latest delayed packet.
+    last_serial: u64,
 }
 
-/// A delayed packet: its time, an order for equal times, its link and its bytes.
+/// A delayed packet: the time at which it is due, its serial number, its link and its bytes. The
+/// serial number keeps packets with equal times in order.
 type DelayedPacket = Reverse<(Instant, u64, Link, Vec<u8>)>;
 
 impl SwitchFabric {
@@ -160,7 +181,7 @@ impl SwitchFabric {
             queue: Mutex::new(DelayQueue {
                 rng: ChaCha8Rng::seed_from_u64(0),
                 waiting: BinaryHeap::new(),
-                count: 0,
+                last_serial: 0,
             }),
             state: Mutex::new(state),
             power: Mutex::default(),
@@ -184,6 +205,8 @@ impl SwitchFabric {
         Ok(done)
     }
 
+    /// Cuts or restores the power of a node. Once it is back, the node's kernel gets a reset for
+    /// each connection from before the loss, because a rebooted host would not remember them.
     pub fn set_power(&self, node: Node, is_on: bool) {
         let resets = self.power.lock().set(node, is_on);
         resets.iter().for_each(|reset| self.write(node, reset));
@@ -201,22 +224,23 @@ impl SwitchFabric {
         }
     }
 
-    /// Forwards packets until the other end of `stopped` is closed.
-    pub fn forward(&self, stopped: &UnixStream) {
+    /// Forwards packets until the other end of `shutdown` is closed.
+    pub fn forward(&self, shutdown: &UnixStream) {
         let mut buffer = vec![0; HEADER + 65_536];
-        let waits = |file| PollFd::new(file, PollFlags::POLLIN);
-        let ports = self.ports.values().map(|port| waits(port.data.as_fd()));
-        let mut polled: Vec<PollFd<'_>> = ports.chain([waits(stopped.as_fd())]).collect();
+        let readable = |file| PollFd::new(file, PollFlags::POLLIN);
+        let ports = self.ports.values().map(|port| readable(port.data.as_fd()));
+        // One entry for each port, and a last one for `shutdown`.
+        let mut polled: Vec<PollFd<'_>> = ports.chain([readable(shutdown.as_fd())]).collect();
 
         loop {
-            let next = self
+            let next_due = self
                 .queue
                 .lock()
                 .waiting
                 .peek()
                 .map(|Reverse((due, ..))| *due);
             // Sleep until a port has a packet, or the next delayed packet is due.
-            let pause = next.map(|due| due.saturating_duration_since(Instant::now()).into());
+            let pause = next_due.map(|due| due.saturating_duration_since(Instant::now()).into());
             // Interrupted or not, check every port.
             let _ = ppoll(&mut polled, pause, None);
 
@@ -242,10 +266,10 @@ impl SwitchFabric {
         if packet::is_for_all(packet) {
             // Each link decides on its own copy. The sender's kernel delivers the sender's copy.
             for &to in self.ports.keys().filter(|to| **to != from) {
-                self.send(Link { from, to }, &mut packet.to_vec(), queue);
+                self.apply_faults(Link { from, to }, &mut packet.to_vec(), queue);
             }
         } else if let Some(to) = self.find_receiver(packet) {
-            self.send(Link { from, to }, packet, queue);
+            self.apply_faults(Link { from, to }, packet, queue);
         } else if let Some(reset) = TcpSegment::parse(packet).and_then(|tcp| tcp.reset(packet)) {
             // The address has no owner. Reset the connection, so that the sender need not wait for
             // a timeout to learn that.
@@ -261,13 +285,15 @@ impl SwitchFabric {
         self.owners.read().get(&address).copied()
     }
 
+    /// Returns the node that owns the port of 127.0.0.1 to which a packet is sent.
     fn find_localhost_receiver(&self, packet: &[u8]) -> Option<Node> {
-        // These ports are the same in every run, so only the source address shows that a request is
-        // left over from the previous run.
         let source = packet::source_address(packet)?;
         let port = packet::destination_port(packet)?;
         // The address of a node ends in its number, as in 10.77.0.N.
         let [network @ .., owner] = self.localhost_ports.read().get(&port)?.octets();
+        // A request may be left over from the previous run. Its destination does not show that,
+        // because the ports of 127.0.0.1 are the same in every run. But its source is in another
+        // network.
         if !source.is_loopback() && !source.octets().starts_with(&network) {
             return None;
         }
@@ -276,7 +302,7 @@ impl SwitchFabric {
 
     /// Applies the power state and the rules of a link to one packet, and delivers, delays or drops
     /// it.
-    fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
+    fn apply_faults(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
         let Link { from, to } = link;
         // The sender has no power, or the connection is older than its power loss. Drop the packet,
         // and reset that connection at the sender once its power is back.
@@ -307,9 +333,9 @@ impl SwitchFabric {
             }
             PacketFate::Passes(times, Some(due)) => {
                 for _ in 0..times {
-                    queue.count += 1;
-                    let waits = (due, queue.count, link, packet.to_vec());
-                    queue.waiting.push(Reverse(waits));
+                    queue.last_serial += 1;
+                    let delayed = (due, queue.last_serial, link, packet.to_vec());
+                    queue.waiting.push(Reverse(delayed));
                 }
                 return;
             }
@@ -334,10 +360,12 @@ impl SwitchFabric {
         }
     }
 
-    /// Delivers packets whose delay is over. If their link was cut in the meantime, the cut stops them.
+    /// Delivers the packets whose delay is over, unless their link was cut in the meantime. A cut
+    /// that resets connections then drops the packet, and any other cut may keep it for the heal.
     fn deliver_due(&self, queue: &mut DelayQueue) {
+        let is_due = |Reverse((due, ..)): &DelayedPacket| *due <= Instant::now();
         while let Some(next) = queue.waiting.peek_mut()
-            && next.0.0 <= Instant::now()
+            && is_due(&next)
         {
             let Reverse((_, _, link, packet)) = PeekMut::pop(next);
             let _ = self.with_rules(link, |rules| match rules.cuts.strongest() {
@@ -398,7 +426,8 @@ impl SwitchFabric {
     /// to it.
     pub fn add_address(&self, node: Node, address: Ipv4Addr) -> std::io::Result<()> {
         for (owner, port) in &self.ports {
-            match (*owner == node, port.address == address) {
+            let (is_own_port, has_address) = (*owner == node, port.address == address);
+            match (is_own_port, has_address) {
                 (true, true) => {}
                 (true, false) => port.add_address(address)?,
                 (false, true) => return Err(std::io::ErrorKind::AddrInUse.into()),
@@ -413,6 +442,7 @@ impl SwitchFabric {
         self.localhost_ports.write().insert(port, owner);
     }
 
+    /// Hands a packet to a node, past all rules. A node without power gets only probes.
     fn write(&self, to: Node, packet: &[u8]) {
         if self.power.lock().is_off(to) && !is_probe(packet) {
             return;

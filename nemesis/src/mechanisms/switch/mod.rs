@@ -31,10 +31,19 @@
 //!
 //! The harness must run in its own namespaces: see [`netns`](crate::netns).
 //!
-//! After a cut, TCP stays silent until its next retransmission. Its timeout doubles with each loss,
-//! so that takes about another third of the cut's length. To avoid that, the switch keeps the first
-//! missing packet of every stopped connection and delivers it at the heal. The response to that
-//! packet restarts the connection at once.
+//! # Healing a cut
+//!
+//! After a heal, TCP would stay silent until its next retransmission. Its timeout doubles with each
+//! loss, so the longer the cut, the longer that silence: typically another third of the cut's
+//! length. To avoid that, the switch keeps the first missing packet of every stopped connection and
+//! delivers it at the heal. The response to that packet restarts the connection at once.
+//!
+//! # This file
+//!
+//! `Switch` creates the namespaces and devices, and starts the forwarding thread. Its
+//! implementation of `Network` is the nemesis's interface, and mostly changes the rules that this
+//! thread applies. A fault either *cuts* a link, or *treats* it: it leaves the link open, and
+//! delays, drops or otherwise disturbs some of its packets.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -75,16 +84,22 @@ const PROBE_PORT: u16 = 9;
 
 /// The network of one cluster. It is removed when this is dropped.
 pub struct Switch {
+    /// The ports and the rules of all links, which the forwarding thread shares.
     fabric: Arc<SwitchFabric>,
+    /// The forwarding thread, which stops when this is dropped.
     _forwarder: Worker<UnixStream>,
+    /// The number of probes so far, which gives each probe a number of its own.
     probes_sent: AtomicU64,
+    /// The number of this network, which selects its range of addresses.
     network: u16,
     netns: BTreeMap<Node, NodeNetns>,
 }
 
+/// The network namespace of a node.
 struct NodeNetns {
     namespace: Arc<OwnedFd>,
-    probes: UdpSocket,
+    /// The harness's socket in that namespace, with which it sends and receives probes.
+    probe_socket: UdpSocket,
 }
 
 /// Returns the address of a node in the network with the number 0.
@@ -114,8 +129,8 @@ impl Switch {
     }
 
     /// Like [`Switch::set_up_numbered`]. The nodes in `containers` get `eth0` and a default route,
-    /// as in Docker. A container with a fixed address needs [`Switch::add_address`] before
-    /// processes can reach it.
+    /// as in Docker. A container with `Some` fixed address gets that instead of its usual one. Call
+    /// [`Switch::add_address`] with it too, which gives the others a route to it.
     pub fn set_up_with_containers(
         network: u16,
         nodes: &[Node],
@@ -129,9 +144,10 @@ impl Switch {
         device::remove();
 
         // The harness's namespace outlives the run, so its device must go when the port is closed.
-        let stays = false;
-        let own = Port::open(kind, address_in(network, HARNESS), &far_side, stays)?;
-        let mut ports = BTreeMap::from([(HARNESS, own)]);
+        let is_persistent = false;
+        let harness_port =
+            Port::open(kind, address_in(network, HARNESS), &far_side, is_persistent)?;
+        let mut ports = BTreeMap::from([(HARNESS, harness_port)]);
         let mut netns = BTreeMap::new();
         // Each node's namespace is created in a thread of its own, which moves into that namespace.
         thread::scope(|scope| {
@@ -203,7 +219,9 @@ impl Switch {
     ///
     /// If the kernel cannot route by ports.
     pub fn add_localhost_port(&self, owner: Node, port: u16) -> io::Result<()> {
-        localhost::add_port(self.address(HARNESS), port, false)?;
+        // The harness only connects to the port.
+        let is_owner = false;
+        localhost::add_port(self.address(HARNESS), port, is_owner)?;
         for (node, netns) in &self.netns {
             let address = self.address(*node);
             device::within(&netns.namespace, || {
@@ -214,7 +232,8 @@ impl Switch {
         Ok(())
     }
 
-    /// Blocks all traffic between two nodes permanently.
+    /// Blocks the traffic between two nodes permanently, as for containers that have no network in
+    /// common. This is no fault: no heal undoes it, and probes still pass.
     pub fn separate(&self, one: Node, other: Node) {
         let links = [(one, other), (other, one)].map(|(from, to)| Link { from, to });
         self.fabric.lock().separated.extend(links);
@@ -226,26 +245,33 @@ impl Switch {
         Some(Arc::clone(&node_netns.namespace))
     }
 
+    /// Sends a numbered datagram through a link, and waits at most `limit` for its fate. That
+    /// appears in the fabric's table `probes`. The forwarding thread enters the probes that a cut
+    /// stops, and this function enters those that arrive.
     async fn send_probe(&self, link: Link, limit: Duration) -> Probe {
         let (Some(from), Some(to)) = (self.netns.get(&link.from), self.netns.get(&link.to)) else {
             return Probe::Lost;
         };
         let number = self.probes_sent.fetch_add(1, Ordering::Relaxed);
         let at = (self.address(link.to), PROBE_PORT);
-        if from.probes.send_to(&number.to_be_bytes(), at).is_err() {
+        if from
+            .probe_socket
+            .send_to(&number.to_be_bytes(), at)
+            .is_err()
+        {
             return Probe::Lost;
         }
         let deadline = Instant::now() + limit;
         loop {
             let mut bytes = [0; 8];
             // Record every probe that has arrived, because other tasks may be waiting for theirs.
-            while matches!(to.probes.recv(&mut bytes), Ok(8)) {
-                let number = u64::from_be_bytes(bytes);
-                self.fabric.lock().probes.insert(number, Probe::Passed);
+            while matches!(to.probe_socket.recv(&mut bytes), Ok(8)) {
+                let arrived = u64::from_be_bytes(bytes);
+                self.fabric.lock().probes.insert(arrived, Probe::Passed);
             }
-            let ended = self.fabric.lock().probes.remove(&number);
-            if let Some(probe) = ended {
-                return probe;
+            let fate = self.fabric.lock().probes.remove(&number);
+            if let Some(fate) = fate {
+                return fate;
             }
             if Instant::now() >= deadline {
                 return Probe::Lost;
@@ -264,20 +290,27 @@ fn new_netns(
     far_side: &OwnedFd,
 ) -> io::Result<(NodeNetns, Port)> {
     unshare(CloneFlags::CLONE_NEWNET)?;
+    // The kernel removes a device faster together with its namespace than when its port is closed.
+    let is_persistent = true;
     let port = match gateway {
         Some(gateway) => Port::open_for_container(kind, address, far_side, gateway)?,
-        // The device stays (`true`) until the node's namespace is removed.
-        None => Port::open(kind, address, far_side, true)?,
+        None => Port::open(kind, address, far_side, is_persistent)?,
     };
-    let probes = UdpSocket::bind((address, PROBE_PORT))?;
-    probes.set_nonblocking(true)?;
+    let probe_socket = UdpSocket::bind((address, PROBE_PORT))?;
+    probe_socket.set_nonblocking(true)?;
     let namespace = Arc::new(device::here()?);
-    Ok((NodeNetns { namespace, probes }, port))
+    Ok((
+        NodeNetns {
+            namespace,
+            probe_socket,
+        },
+        port,
+    ))
 }
 
 impl NodeNetns {
-    /// Returns the Unix sockets in this namespace that have a path, which other namespaces can
-    /// reach.
+    /// Returns the Unix sockets in this namespace that have a path. Through those, clients can
+    /// reach the node without passing the switch.
     fn unix_sockets(&self) -> Vec<PathBuf> {
         let read = || std::fs::read_to_string("/proc/thread-self/net/unix");
         let table = device::within(&self.namespace, read).unwrap_or_default();
@@ -319,8 +352,8 @@ impl Network for Switch {
         kind: FaultKind,
         strength: Option<Strength>,
     ) -> Result<(), LinkError> {
-        // Faults on responses add up, so end an earlier one first. The new strength then replaces
-        // it.
+        // This method replaces a fault's strength. But `treat_answers`, for the faults on responses
+        // to clients, adds to the earlier ones. So end those first.
         if kind.is_on_clients() {
             self.heal_answers(&[link], kind);
             return strength.map_or(Ok(()), |strength| {
@@ -330,11 +363,13 @@ impl Network for Switch {
 
         self.fabric
             .with_rules(link, |rules| rules.treat(kind, strength))?;
-        // Turn the sender's segmentation offload off if a fault needs single packets, or on again.
+        // With segmentation offload, the sender passes up to 64 KiB as one packet. Turn that off
+        // while a fault such as `loss` must hit packets of a realistic size, and on again after it.
         self.fabric.pass_segments(link.from);
 
-        // At the heal, deliver the packets that are still delayed. `deliver_backlog` always does
-        // that, and `release_backlog` only if they would otherwise wait long.
+        // At the heal, some packets may still be waiting: the *backlog*. The probe that verifies
+        // the heal would wait behind them. After `delay`, they are delivered at once only if one of
+        // them would wait long. After `held-links`, they always are.
         match (kind, strength) {
             (FaultKind::Delay, None) => self.fabric.release_backlog(link),
             (FaultKind::HELD_LINKS, None) => self.fabric.deliver_backlog(link),
@@ -358,17 +393,20 @@ impl Network for Switch {
     fn treat_answers(
         &self,
         links: &[Link],
-        how: FaultKind,
+        kind: FaultKind,
         strength: Strength,
         filter: &RequestFilter,
     ) -> Result<(), LinkError> {
-        self.fabric.lock().answers.add(links, how, strength, filter);
+        self.fabric
+            .lock()
+            .answers
+            .add(links, kind, strength, filter);
         Ok(())
     }
 
-    fn heal_answers(&self, links: &[Link], how: FaultKind) {
-        self.fabric.lock().answers.heal(links, how);
-        if how == FaultKind::LateAnswers {
+    fn heal_answers(&self, links: &[Link], kind: FaultKind) {
+        self.fabric.lock().answers.heal(links, kind);
+        if kind == FaultKind::LateAnswers {
             links
                 .iter()
                 .for_each(|link| self.fabric.release_backlog(*link));
@@ -376,8 +414,8 @@ impl Network for Switch {
     }
 
     /// Returns the number of responses on a link that this kind of fault has hit so far.
-    fn treated_answers(&self, link: Link, how: FaultKind) -> u64 {
-        self.fabric.lock().answers.hits(link, how)
+    fn treated_answers(&self, link: Link, kind: FaultKind) -> u64 {
+        self.fabric.lock().answers.hits(link, kind)
     }
 
     fn clients(&self) -> Option<Node> {
@@ -414,7 +452,8 @@ impl Network for Switch {
         Box::pin(self.send_probe(link, limit))
     }
 
-    /// Returns at once. The senders retransmit lost packets, so no data waits in the switch.
+    /// Returns at once. Other networks hold the data of a cut link, and must deliver it after the
+    /// heal. Here, the senders keep that data, and retransmit it.
     fn settled(&self, link: Link, _limit: Duration) -> BoxFuture<'_, DrainResult> {
         Box::pin(async move {
             match self.cut_of(link) {

@@ -2,6 +2,14 @@
 //! is the thread of the harness that forwards all packets between the nodes. Every packet begins
 //! with a `virtio_net_hdr`, which the IP header follows.
 //!
+//! ```text
+//! | virtio_net_hdr | IP header | TCP header | payload |
+//! 0                IP          start        payload
+//! ```
+//!
+//! A packet is a plain slice of bytes. A `TcpSegment` keeps only the last two offsets, and borrows
+//! nothing. So each of its methods takes the packet from which it was parsed, and may change it.
+//!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
 use std::net::Ipv4Addr;
@@ -11,10 +19,30 @@ use super::device::HEADER;
 /// The offset of the IP header in a packet.
 const IP: usize = HEADER;
 
+// The offsets of the IP header's fields in a packet.
+const TOTAL_LENGTH: usize = IP + 2;
+const PROTOCOL: usize = IP + 9;
+const IP_CHECKSUM: usize = IP + 10;
+const SOURCE: usize = IP + 12;
+const DESTINATION: usize = IP + 16;
+
+// The offsets of fields within a TCP header. UDP has its ports in the same place.
+const DESTINATION_PORT: usize = 2;
+const SEQUENCE_NUMBER: usize = 4;
+const ACK_NUMBER: usize = 8;
+const DATA_OFFSET: usize = 12;
+const FLAGS: usize = 13;
+const TCP_CHECKSUM: usize = 16;
+
+/// The length of a UDP header.
+const UDP_HEADER: usize = 8;
+
+// The values of the field `PROTOCOL`.
 const IGMP: u8 = 2;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 
+// The bits of the field `FLAGS`.
 const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
@@ -27,6 +55,7 @@ const NEEDS_CHECKSUM: u8 = 1;
 /// The two ports of a connection, in the direction of the packet.
 pub type PortPair = [u8; 4];
 
+/// Returns `None` if the packet is not IPv4. The address is the last field of the fixed header.
 pub fn destination_address(packet: &[u8]) -> Option<Ipv4Addr> {
     match packet.get(IP..IP + 20)? {
         &[version, .., a, b, c, d] if version >> 4 == 4 => Some(Ipv4Addr::new(a, b, c, d)),
@@ -35,7 +64,7 @@ pub fn destination_address(packet: &[u8]) -> Option<Ipv4Addr> {
 }
 
 pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
-    let octets: [u8; 4] = packet.get(IP + 12..IP + 16)?.try_into().ok()?;
+    let octets: [u8; 4] = packet.get(SOURCE..SOURCE + 4)?.try_into().ok()?;
     Some(octets.into())
 }
 
@@ -43,8 +72,8 @@ pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
 /// port. This is not checked, so the result for a later fragment is meaningless.
 pub fn destination_port(packet: &[u8]) -> Option<u16> {
     let start = after_ip(packet)?;
-    let port = packet.get(start + 2..start + 4)?;
-    if !matches!(packet.get(IP + 9), Some(&(TCP | UDP))) {
+    let port = packet.get(start + DESTINATION_PORT..start + DESTINATION_PORT + 2)?;
+    if !matches!(packet.get(PROTOCOL), Some(&(TCP | UDP))) {
         return None;
     }
     Some(u16::from_be_bytes([port[0], port[1]]))
@@ -57,8 +86,9 @@ pub fn is_for_all(packet: &[u8]) -> bool {
     let Some(&[version, .., a, b, c, d]) = packet.get(IP..IP + 20) else {
         return false;
     };
+    // Both kinds of broadcast address end in 255.
     let is_group = Ipv4Addr::new(a, b, c, d).is_multicast() || d == u8::MAX;
-    version >> 4 == 4 && is_group && packet[IP + 9] != IGMP
+    version >> 4 == 4 && is_group && packet[PROTOCOL] != IGMP
 }
 
 /// Returns whether a program has sent a packet, which is so if it opens a connection or has data.
@@ -66,16 +96,18 @@ pub fn is_for_all(packet: &[u8]) -> bool {
 pub fn is_from_program(packet: &[u8]) -> bool {
     match TcpSegment::parse(packet) {
         Some(tcp) => tcp.has_data(packet) || tcp.flags(packet) & SYN != 0,
-        None => packet.get(IP + 9) == Some(&UDP),
+        None => packet.get(PROTOCOL) == Some(&UDP),
     }
 }
 
 /// Returns the payload of a UDP packet to this port, or `None` for any other packet.
 pub fn datagram(packet: &[u8], port: u16) -> Option<&[u8]> {
     let start = after_ip(packet)?;
-    let to = packet.get(start + 2..start + 4)?;
-    let is_it = packet[IP + 9] == UDP && to == port.to_be_bytes();
-    is_it.then(|| packet.get(start + 8..)).flatten()
+    let to = packet.get(start + DESTINATION_PORT..start + DESTINATION_PORT + 2)?;
+    let is_wanted = packet[PROTOCOL] == UDP && to == port.to_be_bytes();
+    is_wanted
+        .then(|| packet.get(start + UDP_HEADER..))
+        .flatten()
 }
 
 /// Returns the offset at which the IP header ends.
@@ -93,8 +125,8 @@ pub struct TcpSegment {
 impl TcpSegment {
     pub fn parse(packet: &[u8]) -> Option<TcpSegment> {
         let start = after_ip(packet)?;
-        let payload = start + usize::from(packet.get(start + 12)? >> 4) * 4;
-        let is_whole = packet[IP + 9] == TCP && payload <= packet.len();
+        let payload = start + usize::from(packet.get(start + DATA_OFFSET)? >> 4) * 4;
+        let is_whole = packet[PROTOCOL] == TCP && payload <= packet.len();
         is_whole.then_some(TcpSegment { start, payload })
     }
 
@@ -104,22 +136,23 @@ impl TcpSegment {
     }
 
     fn flags(self, packet: &[u8]) -> u8 {
-        packet[self.start + 13]
+        packet[self.start + FLAGS]
     }
 
+    /// Returns the 32-bit field at this offset in the TCP header.
     fn number(self, packet: &[u8], at: usize) -> u32 {
         let bytes = &packet[self.start + at..self.start + at + 4];
         u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
     }
 
     pub fn sequence_number(self, packet: &[u8]) -> u32 {
-        self.number(packet, 4)
+        self.number(packet, SEQUENCE_NUMBER)
     }
 
     /// Returns whether the packet's sender has received all bytes before this sequence number.
     pub fn acknowledges(self, packet: &[u8], number: u32) -> bool {
         // Sequence numbers wrap around, so compare them by their signed difference.
-        self.number(packet, 8).wrapping_sub(number) as i32 >= 0
+        self.number(packet, ACK_NUMBER).wrapping_sub(number) as i32 >= 0
     }
 
     pub fn data(self, packet: &[u8]) -> &[u8] {
@@ -151,21 +184,25 @@ impl TcpSegment {
     }
 
     /// Returns whether the receiver needs this packet before `older`, which is of the same
-    /// connection. During a cut, the switch uses this to keep the first missing packet, which it
-    /// delivers at the heal.
+    /// connection. During a partition, the switch uses this to keep only the first packet that the
+    /// receiver lacks, which it delivers at the heal.
     pub fn is_missed_before(self, packet: &[u8], older: &[u8]) -> bool {
         let Some(other) = TcpSegment::parse(older) else {
             return true;
         };
         match (self.has_content(packet), other.has_content(older)) {
+            // The lower sequence number comes first.
             (true, true) => {
-                let ahead = self.number(packet, 4).wrapping_sub(other.number(older, 4));
+                let ahead = self
+                    .sequence_number(packet)
+                    .wrapping_sub(other.sequence_number(older));
                 ahead as i32 <= 0
             }
-            // A packet with content comes before a bare acknowledgement. Of two acknowledgements,
-            // the newer wins. `speaks` is true if this packet has content, and `spoke` if the older
-            // one has.
-            (speaks, spoke) => speaks || !spoke,
+            // A packet with content comes before a bare acknowledgement.
+            (true, false) => true,
+            (false, true) => false,
+            // Of two bare acknowledgements, the newer makes the older unnecessary.
+            (false, false) => true,
         }
     }
 
@@ -175,8 +212,8 @@ impl TcpSegment {
         let Some(other) = TcpSegment::parse(older) else {
             return;
         };
-        let acknowledged = &packet[self.start + 8..self.start + 12];
-        older[other.start + 8..other.start + 12].copy_from_slice(acknowledged);
+        let acknowledged = &packet[self.start + ACK_NUMBER..self.start + ACK_NUMBER + 4];
+        older[other.start + ACK_NUMBER..other.start + ACK_NUMBER + 4].copy_from_slice(acknowledged);
         if older[0] & NEEDS_CHECKSUM == 0 {
             other.fill_checksums(older);
         }
@@ -190,9 +227,9 @@ impl TcpSegment {
             return None;
         }
         let mut ack = packet[..self.payload].to_vec();
-        ack[self.start + 13] &= !FIN;
+        ack[self.start + FLAGS] &= !FIN;
         let length = (self.payload - IP) as u16;
-        ack[IP + 2..IP + 4].copy_from_slice(&length.to_be_bytes());
+        ack[TOTAL_LENGTH..TOTAL_LENGTH + 2].copy_from_slice(&length.to_be_bytes());
         self.fill_checksums(&mut ack);
         Some(ack)
     }
@@ -222,15 +259,18 @@ impl TcpSegment {
         }
         // As in RFC 9293, acknowledge a packet without ACK. Otherwise use its acknowledgement as
         // the sequence number.
-        let (number, acknowledged, answer) = match flags & ACK {
+        let (number, acknowledged, reset_flags) = match flags & ACK {
             0 => {
                 let length = packet.len() - self.payload + usize::from(flags & SYN != 0);
-                let heard = self.number(packet, 4).wrapping_add(length as u32);
-                (0, heard, RST | ACK)
+                let end = self.sequence_number(packet).wrapping_add(length as u32);
+                (0, end, RST | ACK)
             }
-            _ => (self.number(packet, 8), 0, RST),
+            _ => (self.number(packet, ACK_NUMBER), 0, RST),
         };
-        let (from, to) = (&packet[IP + 12..IP + 16], &packet[IP + 16..IP + 20]);
+        let (from, to) = (
+            &packet[SOURCE..SOURCE + 4],
+            &packet[DESTINATION..DESTINATION + 4],
+        );
         let mut reset = vec![0; HEADER];
         // An IPv4 header for 40 bytes in all, with a TTL of 64.
         reset.extend([0x45, 0, 0, 40, 0, 0, 0, 0, 64, TCP, 0, 0]);
@@ -240,17 +280,19 @@ impl TcpSegment {
         reset.extend([ports[2], ports[3], ports[0], ports[1]]);
         reset.extend(number.to_be_bytes());
         reset.extend(acknowledged.to_be_bytes());
-        reset.extend([0x50, answer, 0, 0, 0, 0, 0, 0]);
+        // A TCP header of five words, with no window, and no checksum yet.
+        reset.extend([0x50, reset_flags, 0, 0, 0, 0, 0, 0]);
         let (start, payload) = (IP + 20, IP + 40);
         TcpSegment { start, payload }.fill_checksums(&mut reset);
         Some(reset)
     }
 
-    /// Returns a reset for the receiver, to replace this packet. `None` if the packet would open
-    /// the connection.
+    /// Returns a reset to deliver in place of this packet. It goes to the packet's receiver,
+    /// whereas `reset` answers its sender. `None` if the packet would open the connection, or is a
+    /// reset.
     pub fn forward_reset(self, packet: &[u8]) -> Option<Vec<u8>> {
         let mut ended = self.ack_only(packet)?;
-        ended[self.start + 13] = RST | ACK;
+        ended[self.start + FLAGS] = RST | ACK;
         self.fill_checksums(&mut ended);
         Some(ended)
     }
@@ -259,17 +301,18 @@ impl TcpSegment {
         // Clear `NEEDS_CHECKSUM` and the other offload flags, because the checksums will be
         // complete.
         packet[..HEADER].fill(0);
-        packet[IP + 10..IP + 12].fill(0);
+        packet[IP_CHECKSUM..IP_CHECKSUM + 2].fill(0);
         let checksum = !fold(sum(&packet[IP..self.start]));
-        packet[IP + 10..IP + 12].copy_from_slice(&checksum.to_be_bytes());
-        packet[self.start + 16..self.start + 18].fill(0);
+        packet[IP_CHECKSUM..IP_CHECKSUM + 2].copy_from_slice(&checksum.to_be_bytes());
+        packet[self.start + TCP_CHECKSUM..self.start + TCP_CHECKSUM + 2].fill(0);
         // The TCP checksum also covers a pseudo-header: both addresses, the protocol and the
         // length.
         let length = (packet.len() - self.start) as u64;
-        let addresses = sum(&packet[IP + 12..IP + 20]);
+        let addresses = sum(&packet[SOURCE..DESTINATION + 4]);
         let total = addresses + u64::from(TCP) + length + sum(&packet[self.start..]);
         let checksum = !fold(total);
-        packet[self.start + 16..self.start + 18].copy_from_slice(&checksum.to_be_bytes());
+        packet[self.start + TCP_CHECKSUM..self.start + TCP_CHECKSUM + 2]
+            .copy_from_slice(&checksum.to_be_bytes());
     }
 }
 
@@ -315,21 +358,27 @@ pub(super) mod tests {
         let reset = tcp.reset(&said).unwrap();
         assert_eq!(destination(&reset), Some(1));
         let answer = TcpSegment::parse(&reset).unwrap();
-        assert_eq!((answer.flags(&reset), answer.number(&reset, 4)), (RST, 77));
+        assert_eq!(
+            (answer.flags(&reset), answer.number(&reset, SEQUENCE_NUMBER)),
+            (RST, 77)
+        );
         // A sum over a header with its checksum is all ones.
         assert_eq!(fold(sum(&reset[HEADER..HEADER + 20])), 0xffff);
         assert!(answer.reset(&reset).is_none());
         let ended = tcp.forward_reset(&said).unwrap();
         assert_eq!(destination(&ended), Some(2));
         let told = TcpSegment::parse(&ended).unwrap();
-        assert_eq!((told.flags(&ended), told.number(&ended, 4)), (RST | ACK, 5));
+        assert_eq!(
+            (told.flags(&ended), told.number(&ended, SEQUENCE_NUMBER)),
+            (RST | ACK, 5)
+        );
         assert_eq!(fold(sum(&ended[HEADER..HEADER + 20])), 0xffff);
         let first = segment(SYN, 5, b"");
         let tcp = TcpSegment::parse(&first).unwrap();
         let reset = tcp.reset(&first).unwrap();
         let answer = TcpSegment::parse(&reset).unwrap();
         assert_eq!(
-            (answer.flags(&reset), answer.number(&reset, 8)),
+            (answer.flags(&reset), answer.number(&reset, ACK_NUMBER)),
             (RST | ACK, 6)
         );
     }

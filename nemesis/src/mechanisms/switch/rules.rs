@@ -69,20 +69,20 @@ impl LinkRules {
         self.treat(FaultKind::HELD_LINKS, None);
     }
 
-    /// Begins or ends a fault on the packets.
-    pub fn treat(&mut self, how: FaultKind, strength: Option<Strength>) {
-        if how == FaultKind::HELD_LINKS {
+    /// Begins a fault on the packets, or ends it if `strength` is `None`.
+    pub fn treat(&mut self, kind: FaultKind, strength: Option<Strength>) {
+        if kind == FaultKind::HELD_LINKS {
             self.holds.set(strength);
             self.held_streams.clear();
         } else {
-            self.netem.set(how, strength);
+            self.netem.set(kind, strength);
         }
     }
 
     /// Returns whether a fault affects single packets. The switch must then turn off segmentation
     /// offload, with which the kernel passes up to 64 KiB as one packet.
     pub fn needs_packets(&self) -> bool {
-        self.netem.kinds().any(|how| how != FaultKind::Delay)
+        self.netem.kinds().any(|kind| kind != FaultKind::Delay)
     }
 
     /// Takes the packets that a cut has stopped and kept, which the switch delivers at the heal.
@@ -91,33 +91,39 @@ impl LinkRules {
         std::mem::take(&mut self.stopped).into_values()
     }
 
+    /// Decides the fate of one packet. If the link is cut, the strongest cut decides. Otherwise the
+    /// packet may be lost, duplicated or delayed, then corrupted in place, and finally held.
     pub fn decide(&mut self, packet: &mut [u8], rng: &mut ChaCha8Rng) -> PacketFate {
         match self.cuts.strongest() {
             Some(Cut::Reset) => return self.reset(packet),
             Some(Cut::Mute) => return self.mute(packet),
+            // Any other cut stops all packets.
             Some(_) => {
                 self.stop(packet);
                 return PacketFate::Dropped;
             }
-            None => self.observe(packet),
+            None => self.count_traffic(packet),
         }
 
-        let before = self.netem.affected;
-        let (times, due) = self.netem.decide(packet.len(), rng);
+        let affected_before = self.netem.affected;
+        let (copies, delayed_until) = self.netem.decide(packet.len(), rng);
         // Probes do not count as evidence of a fault.
         if datagram(packet, PROBE_PORT).is_some() {
-            self.netem.affected = before;
+            self.netem.affected = affected_before;
         }
-        if times == 0 {
+        if copies == 0 {
             return PacketFate::Dropped;
         }
+
         if self.netem.hits(FaultKind::Corrupt, rng)
             && TcpSegment::parse(packet).is_some_and(|tcp| tcp.corrupt(packet, rng.next_u32()))
         {
             // A packet counts once, whatever else was done to it.
-            self.netem.affected = before + 1;
+            self.netem.affected = affected_before + 1;
         }
-        PacketFate::Passes(times, due.max(self.hold(packet, rng)))
+
+        let held_until = self.hold(packet, rng);
+        PacketFate::Passes(copies, delayed_until.max(held_until))
     }
 
     /// Returns the end of the hold in which a packet arrives, if there is one.
@@ -138,7 +144,8 @@ impl LinkRules {
         self.holds.decide(stream, Instant::now(), rng)
     }
 
-    fn observe(&mut self, packet: &[u8]) {
+    /// Updates the counters for a packet on the open link.
+    fn count_traffic(&mut self, packet: &[u8]) {
         self.counters.bytes_forwarded += packet.len() as u64;
         if let Some(tcp) = TcpSegment::parse(packet) {
             self.accepted += u64::from(tcp.accepts_connection(packet));
@@ -151,6 +158,7 @@ impl LinkRules {
         }
     }
 
+    /// Handles a packet under a cut that resets connections.
     pub fn reset(&mut self, packet: &[u8]) -> PacketFate {
         let Some(tcp) = TcpSegment::parse(packet) else {
             // A datagram has no connection to reset, and its loss is evidence of the cut too.

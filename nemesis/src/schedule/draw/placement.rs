@@ -9,12 +9,14 @@
 //! | `excludes` | some pairs never overlap, such as two faults on one service of several |
 //! | `keep_free` | two faults that *claim* their nodes, as kills and pauses do, need different nodes |
 //! | `fits` | no more nodes are away at once than the contract allows (`options.budget`) |
-//! | `disturbs` | nothing takes a node away during `damage`, or takes the nodes of a sure fault |
+//! | `disturbs` | nothing claims a node during `damage`, or may take the node of a sure fault |
 //! | `is_visible` | no fault on links hides another |
 //!
+//! Faults on links claim no nodes, so a partition may coincide with a crash. A request to the
+//! cluster, such as `transfer`, claims none either: if a crash gets in its way, it is repeated.
+//!
 //! Every requested kind must occur, so some faults are *sure*: they must be in the schedule, and
-//! must find their nodes during the run. Partitions claim no nodes. Nor do requests to the cluster,
-//! such as `transfer`, because they are repeated until they take effect.
+//! must find their nodes during the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,9 +28,11 @@ use crate::vocabulary::{FaultKind, Node};
 
 struct PlacedFault<'a> {
     place: &'a Place<'a>,
-    /// The fault, with nodes numbered as in the whole system. A new fault still has them numbered
-    /// within its service. That does no harm: only the faults of a single cluster overlap at one
-    /// place, and there both numberings are the same.
+    /// The fault, with nodes numbered as in the whole system.
+    ///
+    /// A new fault still has its nodes numbered within its service, yet the two can be compared.
+    /// Nodes are compared only between faults that overlap at one place. Those exist only in a
+    /// system that is a single cluster, where both numberings are the same.
     fault: ScheduledFault,
     is_sure: bool,
 }
@@ -39,7 +43,8 @@ pub(super) struct Placement<'a> {
     faults: Vec<PlacedFault<'a>>,
     /// The number of faults, by the name of their place and their kind.
     counts: BTreeMap<&'a str, BTreeMap<FaultKind, usize>>,
-    /// The milliseconds for which a fault keeps its nodes after its end, so that they recover.
+    /// The milliseconds for which a fault keeps its nodes after its end, so that they can recover.
+    /// A fault in that time counts as overlapping, except in `is_visible`.
     guard: u64,
     /// The length of the longest fault so far, which bounds the search for overlaps.
     longest: u64,
@@ -85,10 +90,10 @@ impl<'a> Placement<'a> {
         others.any(|it| kind.place.excludes(kind.fault, it.place, it.fault.fault))
     }
 
-    /// Removes the nodes that other faults claim during the slot.
+    /// Keeps only those of `nodes` that no other fault claims during the slot.
     pub fn keep_free(&self, place: &Place, slot: TimeSlot, nodes: &mut Vec<Node>) {
         for other in self
-            .beside(place, slot)
+            .overlapping_at(place, slot)
             .filter(|it| it.fault.fault.claims_nodes())
         {
             match &other.fault.targets {
@@ -105,10 +110,15 @@ impl<'a> Placement<'a> {
     /// Returns whether a fault fits next to the other faults at its place.
     pub fn fits(&self, place: &Place, slot: TimeSlot, fault: &ScheduledFault) -> bool {
         let options = &place.options;
-        let others: Vec<_> = self.beside(place, slot).map(|it| &it.fault).collect();
+        let others: Vec<_> = self
+            .overlapping_at(place, slot)
+            .map(|it| &it.fault)
+            .collect();
         let guard = Duration::from_millis(self.guard);
 
-        !self.beside(place, slot).any(|it| it.disturbs(fault, slot))
+        !self
+            .overlapping_at(place, slot)
+            .any(|it| it.disturbs(fault, slot))
             && self.is_visible(slot, fault.fault)
             && (options.budget.is_unlimited()
                 || options.budget.allows(fault, &others, options.nodes, guard))
@@ -128,7 +138,11 @@ impl<'a> Placement<'a> {
     }
 
     /// Returns the faults at the same place that a slot would overlap.
-    fn beside(&self, place: &Place, slot: TimeSlot) -> impl Iterator<Item = &PlacedFault<'a>> {
+    fn overlapping_at(
+        &self,
+        place: &Place,
+        slot: TimeSlot,
+    ) -> impl Iterator<Item = &PlacedFault<'a>> {
         let overlapping = self.overlapping(slot, self.guard);
         overlapping.filter(|it| it.place.name == place.name)
     }

@@ -4,7 +4,8 @@
 //!
 //! A *place* is a cluster, a service or an *edge*: the connections from one service to another.
 //! Each pair of a kind of fault and a place has a *generator* (`KindDraw`), such as "kills of
-//! `db`". The steps are:
+//! `db`". Only the generators with `takes_turns` are scheduled here; the others have a pace of
+//! their own. The steps are:
 //!
 //! 1. `draw_visits` orders the generators. A *visit* is one use of a generator, and a *round*,
 //!    unlike that of a scenario, visits each once. Within a round, every place gets a fault before
@@ -15,7 +16,8 @@
 //!    ```
 //!
 //! 2. `draw_turns` gives each visit a random length, which makes it a *turn*. A long turn may
-//!    overlap the next, but never within one service of several.
+//!    overlap the next, unless `Place::excludes` forbids that. In a system of several services, for
+//!    example, one service never has two faults at once.
 //! 3. `fit` stretches or shortens all turns and rests, until they fill the *window*: the part of
 //!    the workload in which faults may come.
 //!
@@ -31,14 +33,15 @@ use crate::rng::FaultRng;
 use crate::schedule::options::{FaultPace, LASTS_MS_MIN};
 use crate::vocabulary::FaultKind;
 
-/// The mean length of a short fault. With its rest, it takes a second.
-const LASTS: Duration = Duration::from_millis(600);
+/// The mean length of a short fault. Together with `REST`, it takes a second.
+const SHORT_FAULT: Duration = Duration::from_millis(600);
 
 /// The time after a fault for a restart and for new connections.
 const REST: Duration = Duration::from_millis(400);
 
-/// The mean time from one fault to the next, including long faults and lost responses.
-const TURN: Duration = Duration::from_millis(1_500);
+/// The mean time from the start of one fault to the start of the next. That is more than a second,
+/// because some faults are long.
+const MEAN_TURN: Duration = Duration::from_millis(1_500);
 
 /// The minimum mean time for a turn: the shortest fault, and most of a rest.
 const TURN_MS_MIN: u64 = 500;
@@ -54,29 +57,32 @@ const SPEEDUP_MAX: f64 = 2.0;
 /// each place and each kind once.
 const ROUND_MAX: Duration = Duration::from_secs(60);
 
-/// A generator, with its index among all generators.
+/// One use of a generator: its index among all generators, and the generator itself.
 type Visit<'a> = (usize, &'a KindDraw<'a>);
 
+/// A visit with a start and a length.
 #[derive(Clone, Copy)]
 struct Turn {
     /// The index of the turn's generator.
     generator: usize,
     at: Duration,
     lasts: Duration,
-    /// True if the schedule must contain this fault. A target such as `leader` may be vacant during
-    /// the run, so such a fault names its nodes if it can.
+    /// True if the schedule must contain this fault, which makes it *sure*. A fault that is aimed
+    /// at a role such as `leader` may find no node with that role. So the caller aims a sure fault
+    /// at named nodes if it can.
     is_sure: bool,
     /// True if the turn begins before the previous turn has ended.
     overlaps_previous: bool,
 }
 
-/// Returns the time for a whole round, capped at `ROUND_MAX` unless each place and kind needs more
-/// to occur once.
+/// Returns the time for a whole round, but at most `ROUND_MAX`. That cap is raised if it is too
+/// short to have each place and each kind once.
 pub(super) fn time_for_round(generators: &[KindDraw]) -> Duration {
     let round = visits_of_round(generators, 0);
     let whole = mean_turn(generators) * round.len() as u32;
-    let least = mean_turn(generators) * part_of_round(round, 0).len() as u32;
-    whole.min(ROUND_MAX.max(least))
+    // Even a part of 0 visits is extended until it has each place and each kind.
+    let each_once = mean_turn(generators) * part_of_round(round, 0).len() as u32;
+    whole.min(ROUND_MAX.max(each_once))
 }
 
 /// Returns the start and the length of each fault, and the *guard time* in milliseconds: the time
@@ -86,7 +92,9 @@ pub(super) fn draw(generators: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<T
     let window = Duration::from_millis(end - start);
     let visits = draw_visits(generators, window, rng);
     let mut turns = draw_turns(generators, &visits, rng);
-    let rest = fit(&mut turns, REST.max(2 * recovery(generators)), window);
+    // The rest of a slow system has the time for its recovery, and as much for normal service.
+    let planned_rest = REST.max(2 * recovery(generators));
+    let rest = fit(&mut turns, planned_rest, window);
 
     let slots = turns.iter().map(|turn| TimeSlot {
         generator: turn.generator,
@@ -97,7 +105,8 @@ pub(super) fn draw(generators: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<T
     });
     // The guard time is half of the rest. If a sure fault finds no nodes at its time, the caller
     // moves it, and the other half leaves room for that.
-    Some((slots.collect(), rest.as_millis() as u64 / 2))
+    let guard_ms = rest.as_millis() as u64 / 2;
+    Some((slots.collect(), guard_ms))
 }
 
 /// Returns the time that the slowest place needs after a fault; 0 if that is short.
@@ -109,7 +118,7 @@ fn recovery(generators: &[KindDraw]) -> Duration {
 /// Returns the mean length of a turn. A slow system gets a third each for the fault, the recovery
 /// and normal service.
 fn mean_turn(generators: &[KindDraw]) -> Duration {
-    TURN.max(3 * recovery(generators))
+    MEAN_TURN.max(3 * recovery(generators))
 }
 
 /// Returns the visits of as many whole rounds as fit best into `window`, or else of a part of a
@@ -119,17 +128,17 @@ fn draw_visits<'a>(
     window: Duration,
     rng: &mut FaultRng,
 ) -> Vec<Visit<'a>> {
-    let fitting = window.div_duration_f64(mean_turn(generators));
-    let mut first = visits_of_round(generators, 0);
-    let rounds = (fitting / first.len() as f64).round() as usize;
+    let turns_in_window = window.div_duration_f64(mean_turn(generators));
+    let mut first_round = visits_of_round(generators, 0);
+    let rounds = (turns_in_window / first_round.len() as f64).round() as usize;
 
-    rng.shuffle(&mut first);
+    rng.shuffle(&mut first_round);
     // Only the first round may be cut short, if the window is too small even at the highest speed.
-    first = part_of_round(first, (fitting * SPEEDUP_MAX) as usize);
+    first_round = part_of_round(first_round, (turns_in_window * SPEEDUP_MAX) as usize);
     // That has kept every kind and every place, which may still be too many for the shortest turns.
-    first.truncate((window.as_millis() as u64 / TURN_MS_MIN).max(1) as usize);
+    first_round.truncate((window.as_millis() as u64 / TURN_MS_MIN).max(1) as usize);
 
-    let mut visits = order_in_passes(first, rng);
+    let mut visits = order_in_passes(first_round, rng);
     for round in 1..rounds {
         visits.extend(order_in_passes(visits_of_round(generators, round), rng));
     }
@@ -165,13 +174,18 @@ fn part_of_round(mut left: Vec<Visit>, count: usize) -> Vec<Visit> {
     let mut by_kind: BTreeMap<FaultKind, usize> = BTreeMap::new();
     let mut by_place: BTreeMap<&String, usize> = BTreeMap::new();
     while !left.is_empty() {
-        left.sort_by_cached_key(|(_, it)| {
-            let of_kind = by_kind.get(&it.fault);
-            let at_place = by_place.get(&it.place.name);
-            let repeats = (of_kind.is_some(), at_place.is_some());
-            // After that, prefer the place with the fewest visits, and then the kind with the
-            // fewest.
-            (repeats, !loses_answers(it), at_place, of_kind)
+        left.sort_by_cached_key(|(_, generator)| {
+            let visits_of_kind = by_kind.get(&generator.fault);
+            let visits_at_place = by_place.get(&generator.place.name);
+            // The smallest key wins, and `false` comes before `true`. Among equals, prefer the
+            // place with the fewest visits, and then the kind with the fewest.
+            let repeats = (visits_of_kind.is_some(), visits_at_place.is_some());
+            (
+                repeats,
+                !loses_answers(generator),
+                visits_at_place,
+                visits_of_kind,
+            )
         });
 
         let (index, next) = left.remove(0);
@@ -187,16 +201,17 @@ fn part_of_round(mut left: Vec<Visit>, count: usize) -> Vec<Visit> {
     chosen
 }
 
+/// Returns whether a generator loses responses on an edge, and not on the way to clients.
 fn loses_answers(generator: &KindDraw) -> bool {
     generator.fault == FaultKind::LostAnswers && generator.place.edge.is_some()
 }
 
 /// Orders a round in *passes*. Each pass visits every place that has visits left, in a new order.
 ///
-/// A restart of a caller should not follow the last lost responses on its edge, and
-/// [`postpone_lost_answers`] enforces that. But its moves disturb the passes. So put lost responses
-/// last on an edge, and avoid a kill as the last fault of a service, which usually leaves nothing
-/// to move.
+/// Afterwards, [`postpone_lost_answers`] moves lost responses behind the last restart of the
+/// calling service. Each such move spoils the passes, so this function tries to make it
+/// unnecessary. On an edge, lost responses get the last pass. At a service, the last pass goes to a
+/// fault that restarts nothing, so that kills come earlier.
 fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Visit<'a>> {
     rng.shuffle(&mut round);
     round.sort_by_key(|(_, it)| (&it.place.name, loses_answers(it)));
@@ -222,30 +237,34 @@ fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Vis
 /// Moves the last lost responses on each edge behind the last restart of its caller. A program that
 /// does not reconnect is then still broken when the workload ends: a restart would have cured it.
 fn postpone_lost_answers(visits: &mut [Visit], generators: &[KindDraw]) {
-    for (index, edge) in generators
+    for (index, on_edge) in generators
         .iter()
         .enumerate()
         .filter(|(_, it)| loses_answers(it))
     {
-        let lost = visits.iter().rposition(|(other, _)| *other == index);
-        let restart = visits.iter().rposition(|(_, it)| {
-            // An edge claims its two services, the caller first.
-            it.fault.info().ends != ExitEffect::Never && it.place.name == edge.place.claims[0]
+        let last_loss = visits.iter().rposition(|(other, _)| *other == index);
+        let last_restart = visits.iter().rposition(|(_, generator)| {
+            let may_restart = generator.fault.info().ends != ExitEffect::Never;
+            // The `claims` of an edge are its two services, the caller first.
+            may_restart && generator.place.name == on_edge.place.claims[0]
         });
-        if let Some((lost, restart)) = lost.zip(restart).filter(|(lost, restart)| lost < restart) {
-            visits[lost..=restart].rotate_left(1);
+        if let (Some(loss), Some(restart)) = (last_loss, last_restart)
+            && loss < restart
+        {
+            visits[loss..=restart].rotate_left(1);
         }
     }
 }
 
+/// Gives each visit a length, and decides if it overlaps the previous one. `fit` sets the starts.
 fn draw_turns(generators: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec<Turn> {
-    let short = LASTS.max(recovery(generators));
+    let short = SHORT_FAULT.max(recovery(generators));
     let mut turns: Vec<Turn> = Vec::new();
     for &(index, generator) in visits {
         // A program backs off after an error, and only a few of its responses matter, such as the
         // response to COMMIT. So responses are lost for a long time.
         let mean = match generator.fault {
-            FaultKind::LostAnswers => short.max(2 * TURN),
+            FaultKind::LostAnswers => short.max(2 * MEAN_TURN),
             _ if rng.below(LONG_ONE_OF) == 0 => 3 * short,
             _ => short,
         };

@@ -14,7 +14,8 @@
 //!
 //! The result is a `Group`, whose `word` is the text by which later steps refer to it:
 //! `cut2,with2`. An `Absence` is a group with a fault. A restart is an absence too, which is healed
-//! soon. `self.gait.shares` has the round's probabilities, such as that of choosing the leader.
+//! soon. `ABSENCES` and `RESTARTS` list the faults for the two purposes. `self.gait.shares` has the
+//! round's probabilities, such as that of choosing the leader.
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use tribunal_adapter::Extent;
@@ -38,6 +39,7 @@ impl<'a> Walker<'a, '_> {
         let mut services = Vec::from_iter(self.ground.services(self.script));
         services.retain(|it| it.first_allowed(kinds, 1).is_some());
         services.shuffle(&mut self.script.rng);
+        // `false` is less than `true`, so a service whose nodes are all away comes last.
         services
             .into_iter()
             .min_by_key(|it| count_away(it, away) >= it.nodes.len())
@@ -58,7 +60,8 @@ impl<'a> Walker<'a, '_> {
         kinds.choose(&mut self.script.rng).copied()
     }
 
-    /// Chooses the fault that follows the `last` one.
+    /// Chooses the nodes that this move takes away, and their fault. `last` is the absence of the
+    /// previous move.
     pub fn choose_next(
         &mut self,
         service: &'a ServiceLayout,
@@ -70,7 +73,8 @@ impl<'a> Walker<'a, '_> {
             kind = Pause;
         }
 
-        // The largest minority leaves the fewest nodes that hide a mistake.
+        // Take away the largest minority. The old and the new majority then overlap in as few nodes
+        // as possible, so no spare copy hides a node's mistake.
         let mut size = 1;
         if self.ground == Ground::Replicas {
             let minority = Extent::Minority.of(service.nodes.len()).max(1);
@@ -95,9 +99,10 @@ impl<'a> Walker<'a, '_> {
             return;
         }
 
-        // A cut link makes both its ends count as away, which could break any limit of the contract
-        // that counts partitioned nodes. So each kind of fault with a limit must be another kind
-        // than a partition, and must count only its own faults (`by_themselves`).
+        // If only one link is cut, the contract counts both of its ends as partitioned. That is one
+        // node more than planned. It is safe only if no limit counts partitioned nodes. So
+        // partitions must have no limit, and every other limit must count only faults of its own
+        // kind (`by_themselves`).
         let mut kinds_with_limit = service
             .kinds
             .iter()
@@ -162,10 +167,10 @@ impl<'a> Walker<'a, '_> {
             "follower or any"
         };
         let mut except = words_of(away);
-        let mut word = self.name(name, role, &except);
+        let mut word = self.add_naming(name, role, &except);
         if size > 1 {
             except.push(&word);
-            let others = self.name("with", &format!("any {}", size - 1), &except);
+            let others = self.add_naming("with", &format!("any {}", size - 1), &except);
             word = format!("{word},{others}");
         }
         Group {
@@ -174,7 +179,9 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Names nodes that are not `away`, whatever their roles.
+    /// Chooses nodes that are not `away`, whatever their roles. If other nodes are named by role,
+    /// only the running script knows which are away, so a step must choose these too. Otherwise
+    /// they are chosen here.
     fn choose_any(
         &mut self,
         name: &str,
@@ -184,7 +191,7 @@ impl<'a> Walker<'a, '_> {
     ) -> Group<'a> {
         let mut group = Group::of_size(service, size);
         if self.has_roles() {
-            group.word = self.name(name, &format!("any {size}"), &words_of(away));
+            group.word = self.add_naming(name, &format!("any {size}"), &words_of(away));
             return group;
         }
 
@@ -199,8 +206,8 @@ impl<'a> Walker<'a, '_> {
     }
 
     /// Adds a step that names nodes. The name ends with the number of the move, and is returned.
-    fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
-        let name = format!("{name}{}", self.number);
+    fn add_naming(&mut self, stem: &str, choice: &str, except: &[&str]) -> String {
+        let name = format!("{stem}{}", self.number);
         self.script.name(&name, choice, except)
     }
 

@@ -1,7 +1,9 @@
-//! Writes the steps of one round of the walk. Each *move* takes some nodes away, and brings back
-//! those of the previous move.
+//! Writes the steps of one round of the walk. A round consists of *moves*. Each takes some nodes
+//! away, and brings back those of the previous move, so that one majority replaces another. The
+//! *pivots* are the nodes that are in both majorities. Only they know what the old majority has
+//! decided, so many moves restart them, to test whether they have saved it.
 //!
-//! A plain second move looks like this:
+//! The steps are lines of a script. A second move without a restart looks like this:
 //!
 //! ```text
 //! await 2 writes --within 2000ms --optional
@@ -10,11 +12,16 @@
 //! heal partition cut1
 //! ```
 //!
-//! An `Absence` is some nodes with a fault, and prints as the beginning of its step: `partition
-//! cut2 --cut reset`.
+//! An `Absence` is a group of nodes with the fault that takes them away. It prints as the beginning
+//! of its step: `partition cut2 --cut reset`.
 //!
-//! A step that names nodes, such as `cut2 = …`, waits if too few are running and connected. So a
-//! move names all its nodes before its first fault, while only the previous move's nodes are away.
+//! The methods `choose…` and `draw…`, in the module `choices`, select nodes and faults. `choose…`
+//! also writes the steps that name nodes, such as `cut2 = …`. Such a step waits if too few nodes
+//! are running and connected. So a move names all its nodes before its first fault, while only the
+//! previous move's nodes are away.
+//!
+//! Some rounds have *races* in place of moves. They cut no node off, but delay messages so that
+//! these overtake each other, and restart nodes.
 //!
 //! Waits are measured in *failover times*: the time that the system needs to replace its leader.
 
@@ -31,28 +38,30 @@ use super::{ABSENCES, Ground, RESTARTS};
 use crate::scenarios::ScriptWriter;
 
 /// The flags that skip a fault if the contract does not allow it within 50 ms. An earlier fault
-/// counts against the contract until its heal is verified. The time is enough for that after a
-/// partition, and deliberately too short to wait for a node that is starting.
+/// counts against the contract until its heal is verified. After a partition, 50 ms are enough for
+/// that. After a kill they are too short, on purpose: the walk does not wait for a node to start.
 const OR_SKIP: &str = "--within 50ms --optional";
 
 /// A move ends after at most two to the power of this number of writes. More would let every node
 /// catch up.
-const WRITES_LOG_MAX: f64 = 3.0;
+const WRITES_LOG2_MAX: f64 = 3.0;
 
-/// The wait for writes, in failover times, like the three constants below. A split vote takes two.
+/// The longest wait for writes, in failover times. An election with a split vote takes two.
 const WRITES_WITHIN: f64 = 2.0;
+/// The longest wait for a node to send a message or to write to a file, in failover times.
 const SEND_WITHIN: f64 = 1.5;
-/// The length of a move that ends after a time, and not after some writes.
+/// The length of a move that ends after a time and not after some writes, in failover times.
 const TIMED_MOVES: Range<f64> = 0.2..2.5;
-/// The length of a move in a round of races, which cuts no node off and only restarts nodes.
+/// The length of a race, in failover times.
 const RACE_MOVES: Range<f64> = 0.2..1.0;
 
-/// The writes at which a node that joins a new leader may crash. Before its first write, nothing
-/// has changed.
+/// A node that joins a new leader may crash at its second, third or fourth write to a file. A crash
+/// at the first would test nothing, because its files have not changed yet.
 const WRITES_OF_JOINING: RangeInclusive<u64> = 2..=4;
 
-/// The share of the moves with a restart in which the returning nodes restart too. A node that
-/// returns with its memory knows of its old role.
+/// Among the moves that restart the pivots, the share that also restart the returning nodes. Both
+/// cases are needed: a node that returns with its memory may still act in its old role, while a
+/// restarted one has only its disk.
 const RETURN_BY_RESTART_SHARE: f64 = 0.4;
 
 /// Writes the steps of one round, move by move.
@@ -81,21 +90,21 @@ impl<'a> Walker<'a, '_> {
             self.add(format!("load contention {}ms", gap.as_millis()));
         }
 
-        let mut last = None;
+        let mut previous = None;
         for number in 1..=self.gait.moves {
             self.number = number;
             match self.gait.pace {
-                Pace::Races => self.race(),
-                Pace::Writes | Pace::Timeouts => last = self.move_on(last.as_ref()),
+                Pace::Races => self.write_race(),
+                Pace::Writes | Pace::Timeouts => previous = self.write_move(previous.as_ref()),
             }
         }
-        self.wait();
+        self.wait_between_moves();
     }
 
-    /// Writes one move of a round without cuts. It may restart a node while the responses to its
-    /// last message are under way, or held.
-    fn race(&mut self) {
-        self.wait();
+    /// Writes one race. It may restart a node just after that has sent a message, so that the
+    /// responses can reach a node that has forgotten its request.
+    fn write_race(&mut self) {
+        self.wait_between_moves();
         if self.chance(self.gait.shares.restart)
             && let Some(service) = self.draw_service(&RESTARTS, &[])
             && let Some(kind) = self.draw_restart(service, 1, &[])
@@ -106,29 +115,31 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Writes one move, which ends the `last` fault. Returns the fault that stays until the next
-    /// move. The move takes one of three forms:
+    /// Writes one move, which brings back the `previous` nodes and chooses the `next` ones. Returns
+    /// the absence that the following move must end. A move has one of three forms:
     ///
-    /// 1. With a restart, the nodes that stay are down while the majorities are swapped.
-    /// 2. If the contract has no room for that, the restart takes the place of the cut.
-    /// 3. Otherwise the next nodes are only taken away.
-    fn move_on(&mut self, last: Option<&Absence<'a>>) -> Option<Absence<'a>> {
+    /// 1. With a restart: crash the pivots, swap `previous` for `next`, and start the pivots again.
+    /// 2. With a restart, if the contract does not allow so many nodes to be away: bring `previous`
+    ///    back, and only restart `next`. No node stays away, so the result is `None`.
+    /// 3. Otherwise: only swap `previous` for `next`.
+    fn write_move(&mut self, previous: Option<&Absence<'a>>) -> Option<Absence<'a>> {
         // A hasty move comes as soon as a node has sent a message, in the middle of an election or
         // a catch-up.
-        let is_hasty = last.is_some() && self.chance(self.gait.shares.haste);
+        let is_hasty = previous.is_some() && self.chance(self.gait.shares.haste);
         if self.number > 1 && !is_hasty {
-            self.wait();
+            self.wait_between_moves();
         }
 
-        // The walk is only attempted if some service allows one of these faults.
-        let service = self.draw_service(&ABSENCES, last.as_slice());
-        let next = self.choose_next(service.expect("its attempt has one"), last);
+        // `ABSENCES` are the kinds of fault that take a node away. A system gets a walk only if
+        // some service allows one of them.
+        let service = self.draw_service(&ABSENCES, previous.as_slice());
+        let next = self.choose_next(service.expect("its attempt has one"), previous);
 
         // In the first move, no node has missed anything yet.
         let wants_restart = self.number > 1 && self.chance(self.gait.shares.restart);
-        if wants_restart && let Some(pivots) = self.choose_pivots(last, &next) {
-            self.crash(&pivots, is_hasty);
-            self.hand_over_by_disks(last, &next, &pivots);
+        if wants_restart && let Some(pivots) = self.choose_pivots(previous, &next) {
+            self.crash_pivots(&pivots, is_hasty);
+            self.hand_over_by_disks(previous, &next, &pivots);
             return Some(next);
         }
 
@@ -138,34 +149,34 @@ impl<'a> Walker<'a, '_> {
 
         let Group { service, size, .. } = next.group;
         if wants_restart && let Some(kind) = self.draw_restart(service, size, &[]) {
-            self.heal(last);
+            self.heal(previous);
             self.restart(&Absence::new(next.group, kind));
             return None;
         }
 
-        self.hand_over(last, &next);
+        self.hand_over(previous, &next);
         Some(next)
     }
 
-    /// Takes the next nodes away before the last ones return, if the contract allows that, and
+    /// Takes the next nodes away before the previous ones return, if the contract allows that, and
     /// otherwise afterwards.
-    fn hand_over(&mut self, last: Option<&Absence<'a>>, next: &Absence<'a>) {
-        if has_room(&[last.as_slice(), &[next]].concat()) {
+    fn hand_over(&mut self, previous: Option<&Absence<'a>>, next: &Absence<'a>) {
+        if has_room(&[previous.as_slice(), &[next]].concat()) {
             self.take_away(next);
-            self.heal(last);
+            self.heal(previous);
         } else {
-            self.heal(last);
+            self.heal(previous);
             self.take_away(next);
         }
     }
 
-    /// Crashes the *pivots*: the nodes that are in the majority both before and after this move. A
-    /// node needs several writes to join a new leader, such as its vote, its epoch and its entries.
-    /// In a hasty move it crashes between two of them (ZOOKEEPER-4643), or when it has just sent a
-    /// message.
-    fn crash(&mut self, pivots: &Absence<'a>, is_hasty: bool) {
-        let can_aim = self.ground == Ground::Replicas && self.script.can_aim_at(FileAction::Write);
-        if is_hasty && can_aim && self.chance(0.5) {
+    /// Crashes the pivots. A node needs several writes to its files to join a new leader, such as
+    /// its vote, its epoch and its entries. In a hasty move it crashes between two of them
+    /// (ZOOKEEPER-4643), or when it has just sent a message.
+    fn crash_pivots(&mut self, pivots: &Absence<'a>, is_hasty: bool) {
+        let can_crash_at_write =
+            self.ground == Ground::Replicas && self.script.can_aim_at(FileAction::Write);
+        if is_hasty && can_crash_at_write && self.chance(0.5) {
             let write = self.script.rng.random_range(WRITES_OF_JOINING);
             let limit = self.millis(SEND_WITHIN);
             return self.add(format!(
@@ -179,18 +190,18 @@ impl<'a> Walker<'a, '_> {
         self.take_away(pivots);
     }
 
-    /// Swaps the majorities while the nodes that both share are down, so that only their disks
-    /// connect the two.
+    /// Swaps the majorities while the pivots are down, and then starts the pivots. The new majority
+    /// can learn of the old one's decisions only from their disks.
     fn hand_over_by_disks(
         &mut self,
-        last: Option<&Absence<'a>>,
+        previous: Option<&Absence<'a>>,
         next: &Absence<'a>,
         pivots: &Absence<'a>,
     ) {
         self.take_away(next);
 
         // Sometimes restart the returning nodes as well, so that they too have only their disks.
-        if let Some(Absence { group, kind, .. }) = last
+        if let Some(Absence { group, kind, .. }) = previous
             && *kind == Partition
             && self.chance(RETURN_BY_RESTART_SHARE)
             && let Some(kind) = self.draw_restart(group.service, group.size, &[next, pivots])
@@ -198,11 +209,11 @@ impl<'a> Walker<'a, '_> {
             self.restart(&Absence::new(group.clone(), kind));
         }
 
-        self.heal(last);
+        self.heal(previous);
         self.heal(Some(pivots));
     }
 
-    fn wait(&mut self) {
+    fn wait_between_moves(&mut self) {
         match self.gait.pace {
             Pace::Writes => self.await_writes(),
             Pace::Timeouts => self.sleep(TIMED_MOVES),
@@ -211,7 +222,7 @@ impl<'a> Walker<'a, '_> {
     }
 
     fn await_writes(&mut self) {
-        let writes = self.script.rng.random_range(0.0..WRITES_LOG_MAX).exp2();
+        let writes = self.script.rng.random_range(0.0..WRITES_LOG2_MAX).exp2();
         let (writes, limit) = (writes.round(), self.millis(WRITES_WITHIN));
         self.add(format!(
             "await {writes} writes --within {limit}ms --optional"

@@ -4,6 +4,9 @@
 //! Several faults may cut the same link. While another fault still cuts the link, a probe says
 //! nothing about this heal, and data held by this fault would arrive later. So a fault only counts
 //! as healed once those other faults are over and its links are verified.
+//!
+//! The results go into the fault's report, through its `Injection`: `say` adds words, `fact` adds a
+//! named value, and `because` adds the reason for a failure.
 
 use super::*;
 use crate::links::{DrainResult, Link, Probe};
@@ -39,9 +42,9 @@ impl Drop for CutClaim<'_> {
 
 /// The state of one link after a heal.
 enum LinkState {
-    /// The link carries data. `node` is the result of the probe, which shows whether the receiving
+    /// The link carries data. `probe` shows whether the receiving
     /// node accepts connections. `waiting` is the number of bytes that this node has yet to read.
-    Carries { node: Probe, waiting: u64 },
+    Carries { probe: Probe, waiting: u64 },
     /// Another fault still cuts the link.
     CutByAnother,
     /// The link should carry data but does not, for this reason.
@@ -52,7 +55,7 @@ enum LinkState {
 #[derive(Default)]
 struct HealCheck {
     /// The number of links that carry data.
-    carry: u64,
+    carrying: u64,
     /// The number of those links that lead to a node that accepts no connections.
     down: u64,
     /// The number of bytes that the receiving nodes have yet to read.
@@ -62,60 +65,60 @@ struct HealCheck {
 }
 
 /// Checks that all held data was released and every link carries a probe.
-pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
+pub(super) async fn verify(injection: &mut Injection<'_>, links: &[Link]) -> bool {
     let begin = Instant::now();
     let mut check = HealCheck::default();
-    let others = check_links(it.core, &mut check, links).await;
-    let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
+    let cut_by_others = check_links(injection.core, &mut check, links).await;
+    let (carrying, took_us) = (check.carrying, begin.elapsed().as_micros());
     let after = milliseconds(took_us);
-    it.say(format!("{carry} links carry data again after {after}"));
-    it.fact("heal_took_us", took_us as i64);
-    it.fact("links_cut_by_others", others.len() as i64);
+    injection.say(format!("{carrying} links carry data again after {after}"));
+    injection.fact("heal_took_us", took_us as i64);
+    injection.fact("links_cut_by_others", cut_by_others.len() as i64);
 
-    if !others.is_empty() {
-        wait_for_others(it, &mut check, others).await;
-        let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
+    if !cut_by_others.is_empty() {
+        wait_for_others(injection, &mut check, cut_by_others).await;
+        let (carrying, took_us) = (check.carrying, begin.elapsed().as_micros());
         let after = milliseconds(took_us);
-        it.say(format!("all {carry} carry data again after {after}"));
-        it.fact("heal_took_us_with_others", took_us as i64);
+        injection.say(format!("all {carrying} carry data again after {after}"));
+        injection.fact("heal_took_us_with_others", took_us as i64);
     }
 
-    report_check(it, &check);
+    report_check(injection, &check);
     check.broken.is_empty()
 }
 
-fn report_check(it: &mut Injection<'_>, check: &HealCheck) {
+fn report_check(injection: &mut Injection<'_>, check: &HealCheck) {
     let HealCheck { down, waiting, .. } = *check;
     if down > 0 {
-        it.say(format!(
+        injection.say(format!(
             "{down} of them lead to a node that accepts no connections"
         ));
     }
     if waiting > 0 {
-        it.say(format!(
+        injection.say(format!(
             "{waiting} bytes still wait for a node that does not read"
         ));
     }
 
-    it.fact("links_carrying", check.carry as i64);
-    it.fact("links_to_nodes_down", down as i64);
-    it.fact("bytes_waiting_for_nodes", waiting as i64);
+    injection.fact("links_carrying", check.carrying as i64);
+    injection.fact("links_to_nodes_down", down as i64);
+    injection.fact("bytes_waiting_for_nodes", waiting as i64);
     for why in &check.broken {
-        it.because(why);
+        injection.because(why);
     }
 }
 
 /// Waits until other faults release the links in `cut`, and checks these links again.
-async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
-    let mut cuts = it.core.cuts.subscribe();
+async fn wait_for_others(injection: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
+    let mut cuts = injection.core.cuts.subscribe();
     while !cut.is_empty() {
-        report_other_cuts(it, &cut);
+        report_other_cuts(injection, &cut);
         // Publish the report so far, because the other faults may last long.
-        it.core.save_report(&it.report);
-        let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
-        let _ = cuts.wait_for(free).await;
+        injection.core.save_report(&injection.report);
+        let are_released = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
+        let _ = cuts.wait_for(are_released).await;
         // Yet another fault may have cut a link in the meantime, so repeat until none is left.
-        cut = check_links(it.core, check, &cut).await;
+        cut = check_links(injection.core, check, &cut).await;
     }
 }
 
@@ -126,9 +129,9 @@ async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) 
     let verified = join_all(links.iter().map(|link| verify_link(core, *link))).await;
     for (link, result) in links.iter().zip(verified) {
         match result {
-            LinkState::Carries { node, waiting } => {
-                check.carry += 1;
-                check.down += u64::from(node != Probe::Passed);
+            LinkState::Carries { probe, waiting } => {
+                check.carrying += 1;
+                check.down += u64::from(probe != Probe::Passed);
                 check.waiting += waiting;
             }
             LinkState::CutByAnother => cut.push(*link),
@@ -157,7 +160,7 @@ async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
             }
         };
         return match network.probe(link, limits.probe).await {
-            node if node.carried() => LinkState::Carries { node, waiting },
+            probe if probe.carried() => LinkState::Carries { probe, waiting },
             // Only a cut stops a probe. If another fault has cut the link in the meantime, that
             // explains it. A cut that belongs to no fault means that the link is broken.
             probe if probe.stopped() && is_cut_by_any() => LinkState::CutByAnother,
@@ -167,8 +170,8 @@ async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
 }
 
 /// Reports which other faults still cut each of `links`.
-fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
-    let claims = it.core.cuts.borrow().clone();
+fn report_other_cuts(injection: &mut Injection<'_>, links: &[Link]) {
+    let claims = injection.core.cuts.borrow().clone();
     let mut facts = BTreeMap::new();
     for (fault, claimed) in claims {
         let links = links.iter().filter(|link| claimed.contains(link));
@@ -176,7 +179,7 @@ fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
         if links.is_empty() {
             continue;
         }
-        it.say(format!(
+        injection.say(format!(
             "fault {fault} (partition) still cuts {}",
             links.join(", ")
         ));
@@ -184,7 +187,7 @@ fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
         facts.insert(format!("fault {fault}"), Value::List(links));
     }
     if !facts.is_empty() {
-        it.fact("cut_by_others", Value::Map(facts));
+        injection.fact("cut_by_others", Value::Map(facts));
     }
 }
 

@@ -1,7 +1,9 @@
-//! The rules for what a crash can lose.
+//! The rules for what a crash can lose, for `tribunal crashes` and the fault `power-loss`.
 //!
-//! As in ALICE (Pillai et al. 2014, §3.2), a model is a set of dependencies between the smallest
-//! changes. A disk holds some of the unsynced changes, and all changes that these depend on.
+//! A `Recording` splits each system call of a node into *steps*: changes that reach the disk
+//! completely or not at all, and syncs. As in ALICE (Pillai et al. 2014, §3.2), a model of a file
+//! system is a set of dependencies between the steps. After a crash, a disk holds some of the
+//! unsynced steps, and all steps that these *need*. A step is *safe* once no crash can lose it.
 //!
 //! A node appends the pages `a` and `b` to a file, and the power fails before it syncs:
 //!
@@ -14,6 +16,9 @@
 //! ```
 //!
 //! So `ext4` leaves nothing, `a` or `ab`. With `zeros`, a size can also arrive without its page.
+//!
+//! `find_needs` derives the dependencies from `Chain`s, and `find_safe_points` then finds the sync
+//! that makes each step safe.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsStr;
@@ -65,7 +70,7 @@ pub(super) struct Dependencies {
 /// A sequence of changes that can only reach the disk in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Chain<'a> {
-    /// The journal of a node.
+    /// The file system's journal at the node with this index.
     Journal(usize),
     /// One name in a folder.
     Name(InodeId, &'a OsStr),
@@ -78,7 +83,6 @@ enum Chain<'a> {
 }
 
 /// The chains that one step depends on.
-#[derive(Default)]
 struct ChainLinks<'a> {
     /// The chains that the step extends. It depends on the last step of each, and becomes the new
     /// last step.
@@ -94,13 +98,12 @@ impl ChainLinks<'_> {
             journal = Some(Chain::Journal(step.node));
         }
 
-        let ChainLinks {
-            mut continued,
-            mut awaited,
-        } = ChainLinks::default();
+        let mut continued = Vec::new();
+        let mut awaited = Vec::new();
         match &step.change {
             Change::Page(bytes, _) => continued.push(Chain::Page(step.inode, bytes.start / PAGE)),
-            // Blocks are allocated late, so a later rename can overtake an append.
+            // An append waits for the journal, but does not join it, because the file system
+            // allocates its blocks late. So a later rename can reach the disk without the append.
             Change::Grow(end) => {
                 continued.push(Chain::Size(step.inode));
                 awaited.extend(journal);
@@ -166,7 +169,8 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
             continue;
         };
 
-        // A sync without a file applies to all files.
+        // A sync of one file may cover that file's data, and the changes under `None`. A sync
+        // without a file applies to all files.
         let groups = match step.inode {
             Some(_) => vec![None, step.inode],
             None => unsynced.keys().copied().collect(),
@@ -174,9 +178,9 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
         // A sync only covers steps that came before it began.
         let is_covered =
             |earlier: &mut usize| *earlier < *began && covers(step, bytes, &steps[*earlier], model);
-        let mut safe = vec![index];
+        let mut newly_safe = vec![index];
         for group in groups {
-            safe.extend(
+            newly_safe.extend(
                 unsynced
                     .entry(group)
                     .or_default()
@@ -185,10 +189,10 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
         }
 
         // The steps that a safe step needs are safe too, transitively.
-        while let Some(earlier) = safe.pop() {
+        while let Some(earlier) = newly_safe.pop() {
             if safe_after[earlier].is_none() {
                 safe_after[earlier] = Some(index);
-                safe.extend(&needs[earlier]);
+                newly_safe.extend(&needs[earlier]);
             }
         }
     }
@@ -207,17 +211,21 @@ fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, model: DiskModel) -> 
         Change::Grow(_) => is_same_file,
         // A sync of either folder makes a rename safe.
         Change::Names(changes) if changes.iter().any(|it| Some(it.folder) == sync.inode) => true,
+        // Other names, sizes and attributes are in the journal, if there is one. Any sync commits
+        // that.
         _ => is_same_file || model.has_journal(),
     }
 }
 
 /// Returns, for each step that writes a page, the latest truncation that cut into that page or
-/// below it. The old data there is gone before the new data arrives. No page waits for a file to
-/// grow.
+/// below it. The write needs that truncation, because the old data there is gone before the new
+/// data arrives. The chain of sizes cannot express this, since a page would then also wait for the
+/// steps that make its file grow.
 fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
     let mut sizes = BTreeMap::new();
+    // For each file, its truncations so far, as `(step, new size)`.
     let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
-    let mut found = HashMap::new();
+    let mut cut_by_write = HashMap::new();
     for (index, step) in recording.steps.iter().enumerate() {
         let Some(id) = step.inode else { continue };
         match &step.change {
@@ -231,13 +239,13 @@ fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
                 let page_end = (bytes.start / PAGE + 1) * PAGE;
                 let mut earlier = cuts.get(&id).into_iter().flatten();
                 if let Some((cut, _)) = earlier.rfind(|(_, size)| *size < page_end) {
-                    found.insert(index, *cut);
+                    cut_by_write.insert(index, *cut);
                 }
             }
             _ => {}
         }
     }
-    found
+    cut_by_write
 }
 
 impl Dependencies {
@@ -256,7 +264,8 @@ impl Dependencies {
         self.safe_after[step].is_some()
     }
 
-    /// Returns the changes of the calling node that are not yet safe before a call.
+    /// Returns the steps that a crash just before this call can lose: the earlier steps of the
+    /// calling node that are not safe yet.
     pub fn unsynced(&self, recording: &Recording, call: usize) -> BTreeSet<usize> {
         let call = &recording.calls[call];
         let end = call.steps.start;

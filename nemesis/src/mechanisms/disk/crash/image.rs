@@ -1,8 +1,15 @@
 //! An in-memory copy of the data folders of all nodes, and the smallest changes that can be applied
 //! to it.
 //!
-//! A *recording* is the list of the nodes' file calls, each split into such changes, which it calls
-//! *steps*. It applies some of the steps to an image to build a disk that a crash can leave.
+//! To test a power failure, Tribunal records the nodes' file calls. The *recording* splits each
+//! call into `Change`s, and keeps them as a list of *steps*. A disk that a crash can leave is built
+//! like this:
+//!
+//! 1. `DiskImage::read` copies the data folders as they were before the calls.
+//! 2. `apply` makes those changes that reached the disk before the crash.
+//! 3. `write` puts the result into real folders, from which the nodes restart.
+//!
+//! `fingerprints` compares images by the content that a program can see.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsString};
@@ -41,16 +48,17 @@ pub struct Page {
 pub enum Change {
     /// A write within one page: the written range of the file, and the whole page after the write.
     Page(Range<u64>, Page),
-    /// A write extended the file to this size.
+    /// A write extended the file to this size. The data is in separate `Page` changes, so a crash
+    /// can keep either without the other.
     Grow(u64),
-    /// A call set the file's size.
+    /// A call such as `ftruncate` set the file's size, which discards any data beyond it.
     Resize(u64),
     /// Names in folders were added, removed or pointed at other files. A rename changes two names.
     Names(Vec<NameChange>),
     /// The new value of an extended attribute, or its removal.
     Attribute(CString, Option<Vec<u8>>),
-    /// A sync of `bytes`. `began` is the number of steps that had been recorded when the sync
-    /// began.
+    /// A sync of the range `bytes`. It covers only the first `began` steps of the recording, which
+    /// are those before its start. It changes nothing in an image.
     Sync { bytes: Range<u64>, began: usize },
 }
 
@@ -72,6 +80,7 @@ pub struct Inode {
     pub size: u64,
     /// The content by page number. Missing pages hold zeros.
     pub pages: BTreeMap<u64, Page>,
+    /// The content by name, if this is a folder.
     pub entries: BTreeMap<OsString, InodeId>,
     /// The target, if this is a symbolic link.
     pub target: Option<PathBuf>,
@@ -84,7 +93,7 @@ pub struct DiskImage {
     pub(super) inodes: InodeTable,
     /// The data folder of each node.
     pub(super) roots: Vec<InodeId>,
-    /// True if files are imported without their pages, which then stay only in the real files.
+    /// True if `import` copies only the names, sizes and metadata of files, and none of their data.
     pub(super) is_outline: bool,
     /// The imported files that had several hard links, so that each is imported only once.
     linked: BTreeMap<FileId, InodeId>,
@@ -104,8 +113,11 @@ impl InodeTable {
         self.next_id - 1
     }
 
-    /// Copies the inodes that were added only to `other`. Returns whether any of them has data,
-    /// which no recorded write explains.
+    /// Catches up with `other`, which began as a copy of this table, by copying its new inodes. A
+    /// recording keeps its first and its latest image, and both must number their files alike.
+    ///
+    /// Returns whether any new inode has data. A file is empty when a call creates it, so the
+    /// recording has then missed a write.
     pub fn copy_new(&mut self, other: &InodeTable) -> bool {
         let mut has_data = false;
         for (_, inode) in other.by_id.range(self.next_id..) {
@@ -188,7 +200,7 @@ impl Inode {
     /// Sets the owner if it differs, and ignores failures. Only root can give a file away, and only
     /// nodes that root runs can have another owner.
     fn write_owner(&self, path: &Path) {
-        let present = fs::symlink_metadata(path).map(|about| (about.uid(), about.gid()));
+        let present = fs::symlink_metadata(path).map(|metadata| (metadata.uid(), metadata.gid()));
         if let Some((user, group)) = self.owner.filter(|owner| present.ok() != Some(*owner)) {
             let _ = lchown(path, Some(user), Some(group));
         }
@@ -211,14 +223,14 @@ impl Inode {
 
 /// Returns whether an overlay has marked this name as deleted, by a device with the number 0.
 pub(crate) fn is_whiteout_at(path: &Path) -> bool {
-    let about = fs::symlink_metadata(path);
-    about.is_ok_and(|about| about.file_type().is_char_device() && about.rdev() == 0)
+    let metadata = fs::symlink_metadata(path);
+    metadata.is_ok_and(|metadata| metadata.file_type().is_char_device() && metadata.rdev() == 0)
 }
 
 /// Returns whether the file at `path` belongs in an image. Sockets and pipes do not, because they
 /// hold no data.
 pub(super) fn is_kept_at(path: &Path) -> bool {
-    let kind = fs::symlink_metadata(path).map(|about| about.file_type());
+    let kind = fs::symlink_metadata(path).map(|metadata| metadata.file_type());
     kind.is_ok_and(|it| it.is_file() || it.is_dir() || it.is_symlink()) || is_whiteout_at(path)
 }
 
@@ -257,31 +269,31 @@ impl DiskImage {
     /// Imports a file, or a folder with its content, and returns its id. Does not enter it in any
     /// folder.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
-        let about = fs::symlink_metadata(path)?;
+        let metadata = fs::symlink_metadata(path)?;
         // A recording may have dropped a deleted file from the table, while `linked` still has its
         // id.
-        let known = self.linked.get(&FileId::of(&about));
+        let known = self.linked.get(&FileId::of(&metadata));
         if let Some(id) = known.filter(|id| self.inodes.by_id.contains_key(id)) {
             return Ok(*id);
         }
 
         let mut inode = Inode {
-            mode: about.mode(),
-            owner: Some((about.uid(), about.gid())),
+            mode: metadata.mode(),
+            owner: Some((metadata.uid(), metadata.gid())),
             target: fs::read_link(path).ok(),
             ..Inode::default()
         };
-        if about.is_file() || about.is_dir() {
+        if metadata.is_file() || metadata.is_dir() {
             inode.attributes = attributes::read(&File::open(path)?);
         }
 
-        if about.is_file() && self.is_outline {
-            inode.size = about.len();
-        } else if about.is_file() {
+        if metadata.is_file() && self.is_outline {
+            inode.size = metadata.len();
+        } else if metadata.is_file() {
             let pages = read_pages(&File::open(path)?, 0..u64::MAX)?.into_iter();
             inode.pages = pages.map(|(at, bytes)| (at, Page::new(&bytes))).collect();
-            inode.size = about.len();
-        } else if about.is_dir() {
+            inode.size = metadata.len();
+        } else if metadata.is_dir() {
             for entry in fs::read_dir(path)?.flatten() {
                 if is_kept_at(&entry.path()) {
                     let id = self.import(&entry.path())?;
@@ -291,8 +303,8 @@ impl DiskImage {
         }
 
         let id = self.inodes.add(inode);
-        if about.is_file() && about.nlink() > 1 {
-            self.linked.insert(FileId::of(&about), id);
+        if metadata.is_file() && metadata.nlink() > 1 {
+            self.linked.insert(FileId::of(&metadata), id);
         }
         Ok(id)
     }
@@ -306,8 +318,8 @@ impl DiskImage {
         self.create(self.list(folders), BTreeMap::new())
     }
 
-    /// Creates `paths` on the real disk. Each folder must come before its content. `written` holds
-    /// the files that already exist under some name.
+    /// Creates `paths` on the real disk. Each folder must come before its content. `written` has a
+    /// path for each inode that is already there, so that its other names become hard links.
     pub(super) fn create(
         &self,
         paths: Vec<(PathBuf, InodeId)>,
@@ -317,7 +329,7 @@ impl DiskImage {
             let inode = &self.inodes[id];
             // A file with several names is written under the first name, and linked under the
             // others.
-            let first = written.entry(id).or_insert(path.clone());
+            let first_path = written.entry(id).or_insert(path.clone());
             if let Some(target) = &inode.target {
                 symlink(target, &path)?;
             } else if inode.is_folder() {
@@ -325,8 +337,8 @@ impl DiskImage {
                 inode.write_metadata(&File::open(&path)?)?;
             } else if inode.is_whiteout() {
                 mknod(&path, SFlag::S_IFCHR, Mode::empty(), 0)?;
-            } else if *first != path {
-                fs::hard_link(first, &path)?;
+            } else if *first_path != path {
+                fs::hard_link(first_path, &path)?;
             } else {
                 inode.create_file(&path)?;
             }
@@ -335,7 +347,9 @@ impl DiskImage {
         Ok(())
     }
 
-    /// Returns the paths in these data folders that do not belong to root, with their owners.
+    /// Returns the paths in these data folders that do not belong to root, with their owners. The
+    /// files of a saved disk all belong to the user, so their owners inside containers are saved
+    /// separately.
     pub fn owners(&self, folders: &[PathBuf]) -> BTreeMap<PathBuf, Owner> {
         let paths = self.list(folders).into_iter();
         let owners = paths.filter_map(|(path, id)| Some((path, self.inodes[id].owner?)));
@@ -370,6 +384,8 @@ impl DiskImage {
         all
     }
 
+    /// Applies a change to the inode `id`. `Change::Names` lists its own folders, and changes only
+    /// those.
     pub(super) fn apply(&mut self, id: InodeId, change: &Change) {
         let inode = &mut self.inodes[id];
         match change {

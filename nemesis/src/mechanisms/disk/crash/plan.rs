@@ -24,7 +24,10 @@
 //!   …        the same for `c` and `b`, and then the remaining combinations
 //! ```
 //!
-//! [`Dependencies`] turns each selection into a possible disk, and no disk comes twice.
+//! Each such line is a `Selection`. It may be impossible under a model, for example if it keeps a
+//! change that needs a lost one. [`Dependencies`] holds a model's rules, and turns the selection
+//! into a possible disk. `CrashPlan` yields each result once, as a `CrashState`, and
+//! `Recording::disk_after` builds its files.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
@@ -98,7 +101,7 @@ pub struct CrashPlan<'a> {
 struct PointProgress {
     call: usize,
     /// A position in `CrashPlan::models`.
-    model: usize,
+    model_index: usize,
     /// The number of selections that have been tried at this point.
     selections: usize,
 }
@@ -128,8 +131,8 @@ enum Variation {
     FirstHalfKept,
     /// The same, but only the second half arrives.
     SecondHalfKept,
-    /// Ignores the change, and loses changes at random. This reaches further combinations where
-    /// there are too many to try all.
+    /// Ignores the change, and loses a random quarter of all changes. This reaches further
+    /// combinations where there are too many to try all.
     Random,
 }
 
@@ -180,9 +183,9 @@ impl Selection {
                 Variation::OnlyLost => step == chosen,
                 Variation::LastKept => step > chosen,
                 Variation::WholeFileLost => steps[step].inode == steps[chosen].inode,
-                // In an append, the step after a page is the file's new size. Keep `chosen + 1`, or
-                // the torn page would lie beyond the end of the file. The torn step itself is among
-                // the lost ones exactly if its first half arrives; see `CrashState::torn`.
+                // Both variations keep `chosen + 1`. In an append, that step is the file's new
+                // size, without which the torn page would lie beyond the end of the file. Listing
+                // `chosen` as lost only encodes which half arrives; see `CrashState::torn`.
                 Variation::FirstHalfKept => step == chosen || step > chosen + 1,
                 Variation::SecondHalfKept => step > chosen + 1,
                 Variation::Random => rng.below(4) == 0,
@@ -242,9 +245,9 @@ pub(super) fn draw_loss(
 fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
     let points = calls.filter(|&place| {
         let call = &recording.calls[place];
-        // A service may also crash just before another service's sync. The recording marks that
-        // point with an entry that changes nothing, in front of the sync. So look past such
-        // entries.
+        // Among several services, one may lose power just before another one syncs. The recording
+        // marks that point with a dummy call of the first service, in front of the sync.
+        // `next_real_call` looks past such dummies.
         let is_at_sync = recording.calls[recording.next_real_call(place)].is_sync;
         // A kill is tried before every call. A power loss is tried only before a sync, and at the
         // end of the workload or of a node's process (a *phase*). That covers the points in
@@ -257,11 +260,11 @@ fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) 
     let mut points: Vec<_> = points.collect();
 
     // Most points look alike. Put the rare shapes first, because there may not be time for all.
-    let mut alike = HashMap::<usize, usize>::new();
+    let mut count_by_shape = HashMap::<usize, usize>::new();
     for &call in &points {
-        *alike.entry(shape_of(recording, call)).or_default() += 1;
+        *count_by_shape.entry(shape_of(recording, call)).or_default() += 1;
     }
-    points.sort_by_key(|&call| alike[&shape_of(recording, call)]);
+    points.sort_by_key(|&call| count_by_shape[&shape_of(recording, call)]);
     points
 }
 
@@ -315,12 +318,12 @@ impl CrashPlan<'_> {
 
         // The weakest model comes first. `Kill` only gets a turn if it is the only model, because
         // the others include its disk.
-        let strongest = if weakest == Kill { 0 } else { 1 };
+        let models_to_skip = if weakest == Kill { 0 } else { 1 };
         let mut queue = VecDeque::new();
-        for model in (strongest..models.len()).rev() {
+        for model_index in (models_to_skip..models.len()).rev() {
             queue.extend(points.iter().map(|&call| PointProgress {
                 call,
-                model,
+                model_index,
                 selections: 0,
             }));
         }
@@ -339,8 +342,9 @@ impl CrashPlan<'_> {
         }
     }
 
-    /// Keeps only the crash points of the nodes at these positions. Each pass through the points
-    /// takes one group of nodes after the other.
+    /// Keeps only the crash points of the nodes in `groups`, which lists nodes by their indices.
+    /// Under each model, a pass takes all points of the first group, then those of the second, and
+    /// so on.
     #[must_use]
     pub fn for_groups(mut self, groups: &[Vec<usize>]) -> Self {
         let calls = &self.recording.calls;
@@ -351,7 +355,7 @@ impl CrashPlan<'_> {
 
         self.queue.retain(|point| group_of(point).is_some());
         let queue = self.queue.make_contiguous();
-        queue.sort_by_key(|point| (Reverse(point.model), group_of(point)));
+        queue.sort_by_key(|point| (Reverse(point.model_index), group_of(point)));
 
         let points: BTreeSet<usize> = queue.iter().map(|point| point.call).collect();
         self.points = points.len();
@@ -361,7 +365,7 @@ impl CrashPlan<'_> {
     /// Returns the next disk of a point, skipping disks that were already tried under any model.
     fn next_disk(&mut self, point: &mut PointProgress) -> Option<CrashState> {
         let steps = &self.recording.steps;
-        let rules = &self.models[point.model];
+        let rules = &self.models[point.model_index];
         let unsynced = rules.unsynced(self.recording, point.call);
         self.is_exhaustive &= unsynced.len() <= EXHAUSTIVE_MAX;
 

@@ -2,8 +2,8 @@
 //! From that, the harness works out which disks a power loss can leave.
 //!
 //! `tribunal crashes` keeps a full recording, and later tries a crash at many *crash points* in it.
-//! A run keeps an *account* for each node instead: a recording that is reduced to the node's
-//! unsynced changes, which the fault `power-loss` may discard.
+//! A run keeps an undo log for each node instead, which the code calls an `account`. That is a
+//! recording of only the node's unsynced changes, which the fault `power-loss` may discard.
 //!
 //! A *call* is a system call of a node, and a *step* is a change that reaches the disk completely
 //! or not at all. A crash happens between two calls, and loses steps. For a new file `log`:
@@ -12,8 +12,15 @@
 //!   call                           steps
 //!   create log                     the name `log`
 //!   write 5000 bytes at 0 of log   page 0, size 4096, page 1, size 5000
-//!   sync log                       a sync of the five steps above
+//!   sync log                       a sync of `log`, which began after five steps
 //! ```
+//!
+//! The model of the disk decides later which steps a sync has made durable (`dependencies.rs`).
+//!
+//! A recording has two in-memory images of the data folders: `first` before all steps, and `latest`
+//! after them. The disk after a crash is `first` with the steps that survive. The methods here
+//! either find the recorded file that a call concerns (`find…`), or add its steps: `begin_call`,
+//! and then `write`, `resize`, `sync` or `set_names`.
 //!
 //! A mapped file changes without any call. Such a file is *watched*: before a call is recorded, the
 //! real file is compared with `latest`, and each page that differs becomes a step.
@@ -50,37 +57,41 @@ const QUIET_MIN: Duration = Duration::from_millis(1);
 pub struct Recording {
     /// The data folder of each node.
     pub folders: Vec<PathBuf>,
-    /// The calls in their order, and the ends of phases: see [`Recording::is_phase_end`].
+    /// The calls in their order. A crash point lies just before an entry, so some entries are empty
+    /// and only add such a point: those in `phase_ends` and `foreign_syncs`.
     pub calls: Vec<RecordedCall>,
     /// The number of calls before the cluster began to serve.
     pub start_calls: Option<usize>,
     /// Notes for the user about the limits of the recording. Each has the first file that it
     /// concerns, as an example to show.
     pub notes: BTreeMap<&'static str, Option<PathBuf>>,
-    /// The first call that found a file whose content had arrived without recorded calls.
+    /// The description of the first call that found a file whose content had arrived without
+    /// recorded calls.
     pub unexplained_call: Option<String>,
     /// The file that `unexplained_call` found.
     pub(super) unexplained_file: Option<PathBuf>,
     pub(super) stage: RecordingStage,
     /// The positions in `calls` that mark the end of a phase.
     pub(super) phase_ends: BTreeSet<usize>,
-    /// The positions of empty entries in `calls`, each a crash point of one service just before a
-    /// sync of another. For example, a database syncs "job 7 is in the queue", and the queue loses
-    /// power before it has synced job 7.
+    /// The positions in `calls` at which one service may crash because another is about to sync.
+    /// For example, a database syncs "job 7 is in the queue". If the queue has not synced job 7 and
+    /// loses power there, the job is lost.
     pub(super) foreign_syncs: BTreeSet<usize>,
     /// Recorded files by their identity on the real disk. This finds an open
     /// file that has since lost its name.
     pub(super) by_identity: BTreeMap<FileId, InodeId>,
     pub(super) steps: Vec<Step>,
-    /// The folders before the first call, and later files as they were created.
+    /// The folders before the first call. A file that is created later is added here too, without a
+    /// name, so that it has the same `InodeId` in both images.
     pub(super) first: DiskImage,
     /// The folders after all steps so far.
     pub(super) latest: DiskImage,
     /// The files that can change without a call that shows the data, such as mapped files.
     pub(super) watched: BTreeMap<InodeId, WatchedFile>,
-    /// The state of an account, if this recording keeps only the changes that are not safe yet.
+    /// Set if this recording is an undo log.
     pub(super) account: Option<Account>,
-    /// The number of earlier recordings of the same recorder.
+    /// The number of earlier recordings of the same recorder. By this, a delayed sync notices that
+    /// its recording has been replaced.
     pub(crate) generation: u64,
 }
 
@@ -95,7 +106,7 @@ pub(super) enum RecordingStage {
     /// before its sync is done. The acknowledgement then reaches the client before the recording
     /// has the sync, and a crash in between loses an acknowledged write.
     Serving,
-    /// The recording is an account, and records calls without delay.
+    /// The recording is an undo log, and records calls without delay.
     OpenAccount,
 }
 
@@ -108,10 +119,12 @@ pub struct RecordedCall {
     pub text: String,
     /// The positions of the call's steps in the recording.
     pub steps: Range<usize>,
-    /// The time of the call, by which a crash here is placed in the history. It is a range, because
-    /// comparing the watched files takes time. A change to such a file is in an earlier call if it
-    /// was made before the range, and in a later one if it was made after it. `None` if the time is
+    /// The time of the call, by which a crash here is placed in the history. `None` if it is
     /// unknown.
+    ///
+    /// The range is the time that comparing the watched files took. A change to such a file before
+    /// the range is recorded before this call, and one after the range is recorded after it. A
+    /// change within the range may be on either side.
     pub time: Option<Range<Instant>>,
     /// True if the call is a sync.
     pub is_sync: bool,
@@ -252,7 +265,8 @@ impl Recording {
         self.latest.inodes[id].size
     }
 
-    /// Begins a call, to which the next changes belong. Returns the number of earlier steps.
+    /// Begins a call, to which the next steps belong. Returns the number of earlier steps, which
+    /// `sync` needs if the call is a sync.
     pub(crate) fn begin_call(&mut self, node: usize, text: String) -> usize {
         let time = self.catch_up();
         self.add_call(node, text, Some(time));
@@ -269,7 +283,7 @@ impl Recording {
     /// Records the changes of watched files, and returns the time for a call that begins now.
     pub(crate) fn catch_up(&mut self) -> Range<Instant> {
         let began = Instant::now();
-        // An account has no crash points between its calls, and compares a file only when it must.
+        // An undo log has no crash points between its calls, and compares a file only when it must.
         if !self.is_account() {
             self.compare_watched();
         }
@@ -369,7 +383,7 @@ impl Recording {
     }
 
     /// Records pending changes of watched files. Returns the number of steps so far, which a sync
-    /// of `files` will cover if it begins now.
+    /// of `files` will cover if it begins now. `None` stands for all files.
     pub(crate) fn begin_sync(&mut self, files: impl IntoIterator<Item = Option<InodeId>>) -> usize {
         for file in files {
             match file {
@@ -380,9 +394,16 @@ impl Recording {
         self.steps.len()
     }
 
-    /// Records a sync of one file or of all, which covers the first `began` steps.
-    pub(crate) fn sync(&mut self, id: Option<InodeId>, bytes: Range<u64>, began: usize) {
-        self.add_step(id, Change::Sync { bytes, began });
+    /// Records a finished sync of one file, or of all if `id` is `None`. It covers only the first
+    /// `steps_before` steps, since other threads may have written while it ran.
+    pub(crate) fn sync(&mut self, id: Option<InodeId>, bytes: Range<u64>, steps_before: usize) {
+        self.add_step(
+            id,
+            Change::Sync {
+                bytes,
+                began: steps_before,
+            },
+        );
     }
 
     /// Adds an empty file without a name.

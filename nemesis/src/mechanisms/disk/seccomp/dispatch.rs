@@ -1,11 +1,15 @@
-//! Routes each intercepted call. Faults decide on the call first, and the recorder gets the calls
-//! that they let pass. The *recorder* tracks the node's changes to its files, to work out which
-//! disks a crash can leave.
+//! Replies to the system calls of a node that seccomp has intercepted. The kernel sends a *notice*
+//! of each call, and the calling thread waits for the reply. A call passes two stages:
 //!
-//! One thread receives all calls of a node, as seccomp *notices*, and must not wait for a fault. So
-//! a decision has up to two phases. `CallPhase::First` returns at once. If it says `Wait`, the call
-//! moves to a thread of its own for the second phase: `Held` until the fault whose trigger point it
-//! is has been installed, or `Late` for a slow disk.
+//! 1. `decide` asks the `FaultyDisk` whether the call continues, fails or hangs.
+//! 2. `record_and_reply` shows the call to the *recorder*, if the disk has one. The recorder tracks
+//!    the node's changes to its files, to work out which disks a crash can leave.
+//!
+//! One thread receives all notices of a node, so it must never block. If the disk's first decision
+//! is `Wait`, the call moves to a thread of its own, which asks again with one of these phases:
+//!
+//! - `Held`: the call is the trigger point of a fault, and waits until that fault is in place.
+//! - `Late`: the disk is slow, and the call waits for its delay.
 
 use std::collections::BTreeMap;
 use std::thread::{self, Scope};
@@ -21,11 +25,13 @@ use crate::disk::{CallPhase, CallReply, FaultyDisk};
 
 /// Serves the intercepted calls of one node.
 struct Dispatcher<'a> {
+    /// The descriptor on which the notices arrive, and the replies leave.
     listener: NotifyFd,
     disk: &'a FaultyDisk,
-    /// The replies that did not reach their threads, by thread id, for calls that the harness has
-    /// performed. Before Linux 5.19, a signal ends the wait, and the thread repeats its call, which
-    /// must not take effect twice.
+    /// The replies that did not reach their threads, by thread id. Before Linux 5.19, a signal ends
+    /// a thread's wait for the reply, and the thread then repeats its call. If the recorder has
+    /// already performed that call, it must not take effect twice. So the repeat gets the reply
+    /// from here.
     missed_replies: Mutex<BTreeMap<u32, (SystemCall, CallReply)>>,
 }
 
@@ -44,47 +50,51 @@ impl SeccompServer {
         thread::scope(|threads| {
             dispatcher
                 .listener
-                .for_each_notice(|notice| dispatcher.take(notice, threads));
+                .for_each_notice(|notice| dispatcher.decide(notice, threads));
         });
     }
 }
 
 impl Dispatcher<'_> {
-    /// Handles one notice. A call that must wait gets a thread of its own.
-    fn take<'s>(&'s self, notice: seccomp_notif, threads: &'s Scope<'s, '_>) {
+    /// Lets the faults decide on a call, and passes it on. A call that must wait gets a thread of
+    /// its own.
+    fn decide<'s>(&'s self, notice: seccomp_notif, threads: &'s Scope<'s, '_>) {
         let (call, disk) = (SystemCall::of(&notice), self.disk);
         if let Some(reply) = self.take_missed_reply(call) {
             return self.reply(&notice, reply);
         }
-        // Writes through io_uring or Linux AIO cannot be intercepted, so the disk may refuse to set
-        // them up. A ring is optional if the program is known to work without it.
+        // Writes through io_uring or Linux AIO cannot be intercepted. So the disk may refuse to set
+        // them up, which makes most programs use plain calls. A refusal is safe for an *optional*
+        // ring, whose program is known to do that.
         if [libc::SYS_io_uring_setup, libc::SYS_io_setup].contains(&call.number) {
             return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
         }
         // Skip the decoding unless a fault selects calls, or the disk counts them.
         if !disk.needs_decoding() {
-            return self.finish(notice, CallReply::Continue, threads);
+            return self.record_and_reply(notice, CallReply::Continue, threads);
         }
 
-        let kind = call.decode(&disk.data);
+        let file_call = call.decode(&disk.data);
         // A creation, rename or deletion can be a trigger point, but never fails or is delayed, so
         // it has its own check. `answer` decides on syncs, writes and reads.
-        let decision = match (call.decode_name_change(), kind) {
+        let decision = match (call.decode_name_change(), file_call) {
             (Some(change), _) if disk.count_and_hold(&change) => CallReply::Wait(CallPhase::Held),
             (_, FileCall::Other) => CallReply::Continue,
-            _ => disk.answer(kind, CallPhase::First),
+            _ => disk.answer(file_call, CallPhase::First),
         };
         if let CallReply::Wait(phase) = decision {
             // In this phase, `answer` blocks until the wait is over, and then gives the final
             // decision.
-            threads.spawn(move || self.finish(notice, disk.answer(kind, phase), threads));
+            threads.spawn(move || {
+                self.record_and_reply(notice, disk.answer(file_call, phase), threads)
+            });
         } else {
-            self.finish(notice, decision, threads);
+            self.record_and_reply(notice, decision, threads);
         }
     }
 
     /// Records the call as the faults have decided it, and sends the reply.
-    fn finish<'s>(
+    fn record_and_reply<'s>(
         &'s self,
         notice: seccomp_notif,
         decision: CallReply,
@@ -99,17 +109,19 @@ impl Dispatcher<'_> {
             return self.reply(&notice, decision);
         }
 
-        let mut current = NodeCall::new(call, recorded.node, recorder);
+        let mut recorded_call = NodeCall::new(call, recorded.node, recorder);
         let reply = match (decision, call.sync_scope()) {
-            // seccomp does not show the result of a call. So the recorder performs writes, renames
-            // and the like itself, and their result becomes the reply.
-            (CallReply::Continue, None) => current.record().unwrap_or(decision),
+            // The call is no sync. The recorder needs its result, which seccomp does not show. So
+            // the recorder performs writes, renames and the like itself, and their result becomes
+            // the reply. Any other call continues to the kernel.
+            (CallReply::Continue, None) => recorded_call.record().unwrap_or(decision),
+            // The call is a sync of the files in `scope`.
             (CallReply::Continue, Some(scope)) => {
-                let reply = current.reply_to_sync(&scope, recorder);
+                let reply = recorded_call.reply_to_sync(&scope, recorder);
                 // A delayed sync waits in its own thread, so that other calls can go on.
-                if let Some(slow) = current.record_sync(scope) {
+                if let Some(slow_sync) = recorded_call.record_sync(scope) {
                     threads.spawn(move || {
-                        slow.finish_later(recorder, recorded.node);
+                        slow_sync.finish_later(recorder, recorded.node);
                         self.reply(&notice, reply);
                     });
                     return;
@@ -117,20 +129,22 @@ impl Dispatcher<'_> {
                 reply
             }
             (CallReply::Fail(_), Some(scope)) => {
-                current.record_failed_sync(&scope);
+                recorded_call.record_failed_sync(&scope);
                 decision
             }
-            // The power fails at this call, so a write may be torn.
+            // The call gets no reply, because the power fails during it. So a write may be torn.
             (CallReply::Hang, None) => {
-                current.record_torn_write();
+                recorded_call.record_torn_write();
                 decision
             }
             _ => decision,
         };
         self.reply(&notice, reply);
-        current.end();
+        recorded_call.end();
     }
 
+    /// Sends a reply. If the thread misses a `Return`, which is the result of a call that the
+    /// harness has performed, keeps it for the repeat of the call.
     fn reply(&self, notice: &seccomp_notif, reply: CallReply) {
         let is_received = self.listener.respond(notice, reply);
         if !is_received && matches!(reply, CallReply::Return(_)) {

@@ -1,6 +1,7 @@
 //! Translates a node's intercepted system calls for a [`CallRecorder`], whose recording shows which
 //! disks a crash can leave. `tribunal crashes` keeps a full recording. The fault `power-loss` keeps
-//! an *account*, which has only the unsynced changes, and backs up the data that they destroy.
+//! only an undo log of the unsynced changes, which the code calls an *account*. For that log,
+//! `back_up_from` saves the data that a call is about to destroy.
 //!
 //! A seccomp notice comes before its call, and nothing reports the result. So calls are recorded in
 //! three ways:
@@ -11,8 +12,12 @@
 //! | opens, truncations, and writes that the harness cannot perform | the node | as if they succeed |
 //! | `mmap`, and copies by the kernel such as `sendfile` | the node | by *watching* the file: comparing it with the recording at later calls |
 //!
-//! A wrong assumption does no harm, because the files are compared with the recording before a disk
-//! is built.
+//! A call that is recorded as a success may really fail. That causes no false alarm, because the
+//! real files are compared with the recording before it is used. A full recording then reports the
+//! file that differs, and an undo log counts that file as synced.
+//!
+//! Each intercepted call becomes a `NodeCall`. `record` dispatches it, and `end` follows the reply.
+//! This file handles opens, truncations and mappings. The child modules handle the rest.
 //!
 //! In a container, a file of the image enters the data folder only when the overlay *copies it up*,
 //! at its first change. No call shows that, so `copy_up` forces it early, and `adopt_copies` adds
@@ -52,21 +57,24 @@ use crate::disk::{CallReply, SYNC_TIME};
 /// The reply to a call that the harness has performed, or to a sync that need not really happen.
 const DONE: CallReply = CallReply::Return(0);
 
-const NO_SYNC: &str = "sync_file_range does not count as a sync, as its manual page warns";
+/// The note in the report of a node that calls `sync_file_range`.
+const NOT_A_SYNC_NOTE: &str = "sync_file_range does not count as a sync, as its manual page warns";
 
-const WAITS: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
+/// The flag with which `sync_file_range` waits for its writes, and so may be meant as a sync.
+const WAITS_FOR_WRITES: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
 
-/// The calls to record in addition to writes, syncs, and calls on names and attributes. The first
-/// number in a condition is the position of the argument to test.
+/// The calls to record in addition to writes, syncs, and calls on names and attributes.
+/// `WithBits(3, MAP_SHARED)` selects the calls that have this flag in argument 3, counted from 0.
 const RECORDED: &[WatchedCall] = &[
     WatchedCall(SYS_ftruncate, Uses::All),
     WatchedCall(SYS_truncate, Uses::All),
     WatchedCall(SYS_mmap, Uses::WithBits(3, MAP_SHARED)),
-    WatchedCall(SYS_sync_file_range, Uses::WithBits(3, WAITS)),
+    WatchedCall(SYS_sync_file_range, Uses::WithBits(3, WAITS_FOR_WRITES)),
     WatchedCall(SYS_ioctl, Uses::WithValue(1, FICLONE as u32)),
     WatchedCall(SYS_ioctl, Uses::WithValue(1, FICLONERANGE as u32)),
 ];
 
+/// The flags with which `mmap` asks for a mapping that needs no `msync`.
 const SYNCED_MAPPING: i32 = MAP_SHARED_VALIDATE | MAP_SYNC;
 
 /// An intercepted call that is being recorded. It locks the recording, so other calls wait until it
@@ -98,9 +106,10 @@ fn reply_with(result: nix::Result<c_long>) -> CallReply {
 impl NodeCall<'_> {
     pub fn new(call: SystemCall, node: usize, recorder: &CallRecorder) -> NodeCall<'_> {
         let mut recording = recorder.lock();
-        // An account begins at the node's first call.
+        // An undo log begins at the first call at which the data folder exists.
         recording.open_account();
-        // The thread is making another call, so an earlier `sendfile` or the like has returned.
+        // The thread is making another call, so any copy that it asked of the kernel, as with
+        // `sendfile`, is complete.
         let thread_id = call.process;
         recording.end_copies_of(thread_id);
         NodeCall {
@@ -134,12 +143,14 @@ impl NodeCall<'_> {
         self.recording.find_open(self.node, self.call.file(0))
     }
 
+    /// Adds this call to the recording, with `text` as its line in reports. The changes that are
+    /// recorded next belong to it.
     fn begin(&mut self, text: String) {
         self.recording.begin_call(self.node, text);
     }
 
-    /// Records any call but a sync. Returns a reply, or `None` if the call should continue to the
-    /// kernel.
+    /// Records any call but a sync. Returns a reply if the harness has performed or refused the
+    /// call. With `None`, the call continues to the kernel, whether or not it was recorded.
     pub fn record(&mut self) -> Option<CallReply> {
         let call = self.call;
         let file = call.file(0);
@@ -178,7 +189,7 @@ impl NodeCall<'_> {
                 return self.write();
             }
             SYS_sendfile | SYS_copy_file_range | SYS_splice => self.copy()?,
-            SYS_sync_file_range => drop(self.recording.notes.insert(NO_SYNC, file.path())),
+            SYS_sync_file_range => drop(self.recording.notes.insert(NOT_A_SYNC_NOTE, file.path())),
             // A read-only mapping changes nothing.
             SYS_mmap if call.maps_read_only() => {}
             // Only persistent memory supports `MAP_SYNC` (`man 2 mmap`), but InnoDB tries it for
@@ -206,12 +217,14 @@ impl NodeCall<'_> {
         Some(id)
     }
 
+    /// Records a new size for the file of the descriptor in the first argument.
     fn resize_open(&mut self, size: u64) -> Option<()> {
         let file = self.call.file(0);
         let id = self.find_open()?;
         // The kernel refuses a read-only descriptor and a negative size.
         let (flags, _) = file.flags_and_position()?;
-        if flags & O_ACCMODE != O_RDONLY && size as i64 >= 0 {
+        let is_writable = flags & O_ACCMODE != O_RDONLY;
+        if is_writable && size as i64 >= 0 {
             self.recording.back_up_from(id, &file.proc_link(), size);
             self.resize(id, &file.path()?, size);
         }
@@ -227,8 +240,9 @@ impl NodeCall<'_> {
     fn open(&mut self) -> Option<()> {
         let flags = self.call.open_flags()?;
         let mode = self.call.open_mode()?;
-        let path = self.call.followed_path(0)?;
-        let (folder_descriptor, path_argument) = (self.call.arguments[0], 1);
+        let folder_argument = 0;
+        let path = self.call.followed_path(folder_argument)?;
+        let (folder_descriptor, path_argument) = (self.call.arguments[folder_argument], 1);
         self.copy_up(folder_descriptor, path_argument);
         let name = self.recording.name_of(self.node, &path)?.display();
         // Add the file to the recording if it has come from an image or from outside the node.
@@ -238,11 +252,8 @@ impl NodeCall<'_> {
         let is_deleted = is_whiteout_at(&path);
         // The call creates a file only if the name is free and its folder exists.
         let is_free = is_deleted || (!path.exists() && path.parent().is_some_and(Path::exists));
-        match self
-            .recording
-            .find(self.node, &path)
-            .filter(|_| !is_deleted)
-        {
+        let existing = self.recording.find(self.node, &path);
+        match existing.filter(|_| !is_deleted) {
             None if flags & O_CREAT != 0 && is_free => {
                 let mode = mode & 0o777 & !self.call.umask()?;
                 self.begin(format!("create {name}"));

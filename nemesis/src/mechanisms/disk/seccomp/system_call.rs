@@ -12,9 +12,11 @@
 //! | `resolved_in_container` | the container | followed except at the end |
 //! | `in_container` | the container | not followed |
 //!
-//! A `folder_argument` is the position of the argument with the folder descriptor, which the path
-//! follows. `path_in` and `in_container` take the descriptor itself, so they also work for calls
-//! without one, such as `truncate`.
+//! For example, `renameat(3, "a", 4, "b")` has two paths, each right after the descriptor of the
+//! folder at which it starts. A `folder_argument` is the position of such a descriptor, so
+//! `resolved_path(0)` gives `a` and `resolved_path(2)` gives `b`. `path_in` and `in_container` take
+//! the descriptor's value and the path's position instead, so they also work for calls without a
+//! descriptor, such as `truncate`.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -47,6 +49,7 @@ pub(super) type Arguments = [u64; 6];
 /// Turns a call into its `at` form.
 pub(super) type ToModern = fn(Arguments) -> (c_long, Arguments);
 
+/// The descriptor that stands for the working directory.
 pub(super) const CWD: u64 = libc::AT_FDCWD as u64;
 #[cfg(target_arch = "x86_64")]
 const CREAT: u64 = (libc::O_CREAT | libc::O_TRUNC) as u64;
@@ -90,6 +93,7 @@ impl SystemCall {
         }
     }
 
+    /// Returns the file whose descriptor is in the argument at this position.
     pub fn file(self, argument: usize) -> OpenFile {
         let (process, number) = (self.process, self.arguments[argument] as i32);
         OpenFile { process, number }
@@ -123,10 +127,10 @@ impl SystemCall {
 
     /// Returns an option of an open call: 0 for the flags, 1 for the mode. `openat2` has them in a
     /// structure, in the order of `openat`.
-    fn open_option(self, place: usize) -> Option<u64> {
+    fn open_option(self, option: usize) -> Option<u64> {
         match self.number {
-            libc::SYS_openat2 => self.read_word(self.arguments[2] + 8 * place as u64),
-            _ => Some(self.arguments[2 + place]),
+            libc::SYS_openat2 => self.read_word(self.arguments[2] + 8 * option as u64),
+            _ => Some(self.arguments[2 + option]),
         }
     }
 
@@ -134,7 +138,7 @@ impl SystemCall {
     pub fn path_in(self, folder_descriptor: u64, argument: usize) -> PathBuf {
         match self.in_container(folder_descriptor, argument) {
             Some((view, path)) => view.outside(&view.resolve(&path)),
-            None => self.written_path(folder_descriptor, argument),
+            None => self.unresolved_path(folder_descriptor, argument),
         }
     }
 
@@ -144,7 +148,7 @@ impl SystemCall {
         if let Some((view, path)) = self.resolved_in_container(folder_argument) {
             return Some(view.outside(&path));
         }
-        let path = self.written_path(self.arguments[folder_argument], folder_argument + 1);
+        let path = self.unresolved_path(self.arguments[folder_argument], folder_argument + 1);
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     }
 
@@ -177,7 +181,7 @@ impl SystemCall {
     ) -> Option<(ContainerView, PathBuf)> {
         let view = ContainerView::of(self.process)?;
         let path = self.read_path(argument);
-        if path.as_os_str().is_empty() || self.own_link(&path).is_some() {
+        if path.as_os_str().is_empty() || self.rewrite_self_link(&path).is_some() {
             return None;
         }
 
@@ -189,11 +193,11 @@ impl SystemCall {
     }
 
     /// Returns the path in an argument, joined to its folder in `/proc`, with no link resolved.
-    fn written_path(self, folder_descriptor: u64, argument: usize) -> PathBuf {
+    fn unresolved_path(self, folder_descriptor: u64, argument: usize) -> PathBuf {
         let path = self
             .folder_link(folder_descriptor)
             .join(self.read_path(argument));
-        self.own_link(&path).unwrap_or(path)
+        self.rewrite_self_link(&path).unwrap_or(path)
     }
 
     fn folder_link(self, folder_descriptor: u64) -> PathBuf {
@@ -205,8 +209,9 @@ impl SystemCall {
     }
 
     /// Rewrites a path under `/proc/self`, `/proc/thread-self` or `/dev/fd` for the calling
-    /// process. In the harness, these links would lead to the harness itself.
-    fn own_link(self, path: &Path) -> Option<PathBuf> {
+    /// process. In the harness, these links would lead to the harness itself. Returns `None` for
+    /// any other path.
+    fn rewrite_self_link(self, path: &Path) -> Option<PathBuf> {
         let process = PathBuf::from(format!("/proc/{}", self.process));
         for own in ["/proc/self", "/proc/thread-self"] {
             if let Ok(rest) = path.strip_prefix(own) {

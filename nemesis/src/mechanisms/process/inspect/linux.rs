@@ -1,10 +1,16 @@
-//! Finds the processes of a node in `/proc`.
+//! Finds the processes of a node in `/proc`, so that a fault hits them all: a signal, or a limit on
+//! open files.
 //!
 //! A node consists of all descendants of its command, whatever their group or session: PostgreSQL
 //! gives each of its processes a separate session. The node's first process is a subreaper, which
-//! adopts orphans, so every chain of parents leads to it while it lives. Processes with the node's
-//! *mark*, an environment variable, belong to the node too. So do those in its own network
-//! namespace.
+//! adopts orphans, so every chain of parents leads to it while it lives. That process may die, so
+//! `select_members` accepts any process that:
+//!
+//! - is in the process group of the first process, until that process is reaped;
+//! - was found by an earlier scan;
+//! - has the node's *mark*, an environment variable;
+//! - is in the node's own network namespace, if it has one;
+//! - or descends from one of these.
 //!
 //! Process ids are reused. So a process is identified by its id and start time, and signalled
 //! through a pidfd.
@@ -29,31 +35,38 @@ use super::ThreadCounts;
 use crate::mechanisms::disk::container::is_contained;
 use crate::mechanisms::process::mark::VARIABLE;
 
+/// The id and the start time of a process. Unlike the id alone, the pair is not reused.
+type Identity = (u32, u64);
+
 /// The processes of one node.
 #[derive(Debug)]
 pub(in crate::process) struct ProcessTree {
+    /// The id of the first process, which is also that of its process group.
     first: u32,
-    /// The start time of the first process. Older processes do not belong to the node.
-    since: u64,
+    /// The start time of the first process. The mark does not count in an older process.
+    first_started: u64,
+    /// The inode of the node's network namespace.
     namespace: Option<u64>,
+    /// The mark as it appears in an environment: `NAME=value`.
     mark: Vec<u8>,
     state: Mutex<TreeState>,
 }
 
 #[derive(Debug, Default)]
 struct TreeState {
-    /// All processes ever found, by id and start time.
-    members: BTreeSet<(u32, u64)>,
+    /// All processes ever found.
+    members: BTreeSet<Identity>,
     /// True if the first process was reaped, so that its id may be reused.
-    released: bool,
-    /// The previous limits on open files, while the node is limited.
-    files: BTreeMap<(u32, u64), u64>,
+    is_first_reaped: bool,
+    /// The previous limit on open files of each process, while the node is limited.
+    old_limits: BTreeMap<Identity, u64>,
 }
 
 /// The fields of `/proc/PID/stat` that are needed, for a process or a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ProcStat {
     pid: u32,
+    /// A letter, such as `R` for running or `T` for stopped.
     state: char,
     parent: u32,
     group: u32,
@@ -67,15 +80,16 @@ impl ProcessTree {
         let process = ProcStat::read(&format!("/proc/{first}"));
         ProcessTree {
             first,
-            since: process.map_or(0, |process| process.started),
+            first_started: process.map_or(0, |process| process.started),
             mark: format!("{VARIABLE}={mark}").into_bytes(),
             namespace: namespace.and_then(|open| Some(fstat(open).ok()?.st_ino)),
             state: Mutex::default(),
         }
     }
 
+    /// Records that the first process was reaped.
     pub fn release(&self) {
-        self.state.lock().released = true;
+        self.state.lock().is_first_reaped = true;
     }
 
     /// Records all current processes, so that they are still known once the first process is gone.
@@ -97,6 +111,7 @@ impl ProcessTree {
         }
     }
 
+    /// Continues every process that has a stopped thread.
     pub fn resume(&self) {
         let has_stopped = |process: &ProcStat| process.threads().any(|it| is_stopped(it.state));
         let stopped = self.living().into_iter().filter(has_stopped);
@@ -104,7 +119,7 @@ impl ProcessTree {
     }
 
     /// Continues the processes that may keep their parent from stopping. After `vfork`, a parent
-    /// cannot stop until its child has called `exec`.
+    /// cannot stop until its child has called `exec`. The caller then stops all processes again.
     pub fn unblock_parents(&self) {
         let is_halted = |process: &ProcStat| process.threads().all(|it| is_stopped(it.state));
         for child in select_blocking_children(self.living(), is_halted) {
@@ -129,6 +144,7 @@ impl ProcessTree {
         self.living().iter().map(|process| process.pid).collect()
     }
 
+    /// Returns whether any of the processes runs in a container.
     pub fn has_container(&self) -> bool {
         self.living().iter().any(|it| is_contained(it.pid))
     }
@@ -157,11 +173,11 @@ impl ProcessTree {
     pub fn limit_files(&self) -> io::Result<usize> {
         let living = self.living();
         let mut tree = self.state.lock();
-        if tree.files.is_empty() {
+        if tree.old_limits.is_empty() {
             // Record limits first, because a limited process passes its limit on to its children.
             for process in &living {
                 if let Some(limit) = process.unless_ended(process.prlimit(None))? {
-                    tree.files.insert(process.identity(), limit.rlim_cur);
+                    tree.old_limits.insert(process.identity(), limit.rlim_cur);
                 }
             }
         }
@@ -184,7 +200,7 @@ impl ProcessTree {
                 }
             }
         }
-        self.state.lock().files.clear();
+        self.state.lock().old_limits.clear();
         Ok(())
     }
 
@@ -195,9 +211,9 @@ impl ProcessTree {
         let all = pids.filter_map(|pid| ProcStat::read(&format!("/proc/{pid}")));
         let all: Vec<ProcStat> = all.collect();
         let mut tree = self.state.lock();
-        let is_inside =
-            |process: &ProcStat| self.shares_network(process.pid) || self.has_marked(process);
-        let mut found = select_members(&all, self.first, &tree, is_inside);
+        let has_mark_or_network =
+            |process: &ProcStat| self.shares_network(process.pid) || self.has_mark(process);
+        let mut found = select_members(&all, self.first, &tree, has_mark_or_network);
         tree.members.extend(found.iter().map(ProcStat::identity));
         found.retain(ProcStat::is_alive);
         found
@@ -209,9 +225,9 @@ impl ProcessTree {
     }
 
     /// Returns whether a process has the node's mark in its environment.
-    fn has_marked(&self, process: &ProcStat) -> bool {
+    fn has_mark(&self, process: &ProcStat) -> bool {
         let environment = || fs::read(format!("/proc/{}/environ", process.pid));
-        process.started >= self.since
+        process.started >= self.first_started
             && environment().is_ok_and(|all| all.split(|byte| *byte == 0).any(|it| it == self.mark))
     }
 }
@@ -220,8 +236,8 @@ impl TreeState {
     /// Returns a process's previous limit. A process that started during the fault gets the highest
     /// limit in the node.
     fn old_limit(&self, process: &ProcStat) -> Option<u64> {
-        let own = self.files.get(&process.identity());
-        own.or_else(|| self.files.values().max()).copied()
+        let own = self.old_limits.get(&process.identity());
+        own.or_else(|| self.old_limits.values().max()).copied()
     }
 }
 
@@ -240,13 +256,12 @@ fn select_members(
     all: &[ProcStat],
     first: u32,
     tree: &TreeState,
-    is_inside: impl Fn(&ProcStat) -> bool,
+    has_mark_or_network: impl Fn(&ProcStat) -> bool,
 ) -> Vec<ProcStat> {
     let is_ours = |process: &ProcStat| {
-        tree.members.contains(&process.identity())
-            // After the first process is reaped, its group number may belong to another program.
-            || !tree.released && process.group == first
-            || is_inside(process)
+        // After the first process is reaped, its group number may belong to another program.
+        let is_in_group = !tree.is_first_reaped && process.group == first;
+        tree.members.contains(&process.identity()) || is_in_group || has_mark_or_network(process)
     };
     let (mut found, mut others): (Vec<ProcStat>, Vec<ProcStat>) =
         all.iter().partition(|it| is_ours(it));
@@ -268,8 +283,8 @@ impl ProcStat {
     /// Returns the current state of the process, or `None` if it has ended, even if its id was
     /// reused.
     fn reread(&self) -> Option<ProcStat> {
-        let now = ProcStat::read(&format!("/proc/{}", self.pid));
-        now.filter(|now| now.identity() == self.identity())
+        let latest = ProcStat::read(&format!("/proc/{}", self.pid));
+        latest.filter(|it| it.identity() == self.identity())
     }
 
     /// Parses a `stat` file. The command's name may contain any character, so only the last
@@ -304,26 +319,34 @@ impl ProcStat {
         !is_dead(self.state) || self.threads().next().is_some()
     }
 
+    /// Prevents the process from opening more files, and returns how many it has open.
     fn limit_files(&self) -> io::Result<usize> {
         let open = fs::read_dir(format!("/proc/{}/fd", self.pid))?.flatten();
         let numbers = open.filter_map(|file| file.file_name().to_str()?.parse().ok());
-        let (files, now): (BTreeSet<u64>, _) = (numbers.collect(), self.prlimit(None)?);
+        let files: BTreeSet<u64> = numbers.collect();
+        let current = self.prlimit(None)?;
         // The kernel always uses the lowest free number, so a limit at that number blocks every new
         // file.
         let free = (0..).find(|number| !files.contains(number)).unwrap_or(0);
-        let rlim_cur = free.min(now.rlim_cur);
-        self.prlimit(Some(libc::rlimit { rlim_cur, ..now }))?;
+        let rlim_cur = free.min(current.rlim_cur);
+        self.prlimit(Some(libc::rlimit {
+            rlim_cur,
+            ..current
+        }))?;
         Ok(files.len())
     }
 
     /// Raises the limit back to `before`, and returns whether it was lower.
     fn free_files(&self, before: u64) -> io::Result<bool> {
-        let now = self.prlimit(None)?;
+        let current = self.prlimit(None)?;
         // The process may have lowered its hard limit, which cannot be undone.
-        let rlim_cur = before.min(now.rlim_max);
-        let is_limited = now.rlim_cur < rlim_cur;
+        let rlim_cur = before.min(current.rlim_max);
+        let is_limited = current.rlim_cur < rlim_cur;
         if is_limited {
-            self.prlimit(Some(libc::rlimit { rlim_cur, ..now }))?;
+            self.prlimit(Some(libc::rlimit {
+                rlim_cur,
+                ..current
+            }))?;
         }
         Ok(is_limited)
     }
@@ -331,15 +354,18 @@ impl ProcStat {
     /// Turns an error into `None` if the process has ended.
     fn unless_ended<T>(&self, done: io::Result<T>) -> io::Result<Option<T>> {
         match done {
-            Err(_) if !self.reread().is_some_and(|now| now.is_alive()) => Ok(None),
+            Err(_) if !self.reread().is_some_and(|it| it.is_alive()) => Ok(None),
             done => done.map(Some),
         }
     }
 
-    /// Sets the limit on open files to `now`, if that is given, and returns the previous limit.
-    fn prlimit(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
-        match self.prlimit_as_caller(now) {
-            Err(error) if error.raw_os_error() == Some(libc::EPERM) => self.prlimit_as_owner(now),
+    /// Sets the limit on open files to `new_limit`, if that is given, and returns the previous
+    /// limit.
+    fn prlimit(&self, new_limit: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+        match self.prlimit_as_caller(new_limit) {
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => {
+                self.prlimit_as_owner(new_limit)
+            }
             done => done,
         }
     }
@@ -347,7 +373,7 @@ impl ProcStat {
     /// Like `prlimit`, with the ids of the process's owner. In a CI job's container, root lacks
     /// `CAP_SYS_RESOURCE`, and so may not limit another user's process. A caller with the same real
     /// ids may (prlimit(2)), so a temporary thread takes these ids.
-    fn prlimit_as_owner(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+    fn prlimit_as_owner(&self, new_limit: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
         const UNCHANGED: u32 = u32::MAX;
 
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid))?;
@@ -362,7 +388,7 @@ impl ProcStat {
                 // SAFETY: the call takes numbers. Unlike its wrapper in libc, it changes only this thread.
                 Errno::result(unsafe { libc::syscall(call, id, UNCHANGED, UNCHANGED) })?;
             }
-            self.prlimit_as_caller(now)
+            self.prlimit_as_caller(new_limit)
         };
         thread::scope(|scope| {
             let thread = thread::Builder::new().spawn_scoped(scope, as_owner)?;
@@ -370,20 +396,26 @@ impl ProcStat {
         })
     }
 
-    fn prlimit_as_caller(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+    fn prlimit_as_caller(&self, new_limit: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
         let mut before = libc::rlimit {
             rlim_cur: 0,
             rlim_max: 0,
         };
-        let now = now.as_ref().map_or(ptr::null(), ptr::from_ref);
+        let new_limit = new_limit.as_ref().map_or(ptr::null(), ptr::from_ref);
         // SAFETY: the call reads one limit, unless it is null, and writes the other.
-        let done =
-            unsafe { libc::prlimit(self.pid as i32, libc::RLIMIT_NOFILE, now, &raw mut before) };
+        let done = unsafe {
+            libc::prlimit(
+                self.pid as i32,
+                libc::RLIMIT_NOFILE,
+                new_limit,
+                &raw mut before,
+            )
+        };
         Errno::result(done)?;
         Ok(before)
     }
 
-    fn identity(&self) -> (u32, u64) {
+    fn identity(&self) -> Identity {
         (self.pid, self.started)
     }
 
@@ -466,7 +498,7 @@ mod tests {
         );
         let after = TreeState {
             members: BTreeSet::from([(11, 110), (13, 1)]),
-            released: true,
+            is_first_reaped: true,
             ..TreeState::default()
         };
         assert_eq!(found(&after), BTreeSet::from([11, 12, 14]));

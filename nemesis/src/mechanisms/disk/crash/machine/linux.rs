@@ -32,6 +32,7 @@ const RANDOM_ID: &str = "/proc/sys/kernel/random/uuid";
 
 const SHARED_MEMORY: &str = "/dev/shm";
 
+/// An omitted argument of `mount`. A plain `None` would leave its type open.
 const NONE: Option<&str> = None;
 
 /// The mounts of a thread, with a boot id of their own.
@@ -44,7 +45,7 @@ impl PrivateMachine {
     /// Gives this process the right to create private machines. Without root, that is a user
     /// namespace in which the user stays the same, and the process must have only one thread.
     pub fn obtain_rights() -> io::Result<()> {
-        if succeeds_in_child(unshare_mounts).is_ok() {
+        if try_in_child(unshare_mounts).is_ok() {
             return Ok(());
         }
 
@@ -52,7 +53,7 @@ impl PrivateMachine {
         // process cannot leave it again.
         let (user, group) = (geteuid().as_raw(), getegid().as_raw());
         let same_user = FakeUser::new(user, group);
-        succeeds_in_child(move || same_user.enter().and_then(|()| unshare_mounts()))?;
+        try_in_child(move || same_user.enter().and_then(|()| unshare_mounts()))?;
         FakeUser::new(user, group).enter()
     }
 
@@ -96,7 +97,8 @@ impl PrivateMachine {
     /// through its data folder, and removes them. Here each start gets another disk, so they would
     /// pile up on the host.
     ///
-    /// `folder` stays visible, even if it is in `/dev/shm`.
+    /// A new `/dev/shm` would hide `folder` if that lies in it. In that case, only the System V
+    /// segments become private.
     pub fn isolate_shared_memory(&self, folder: &Path) -> io::Result<()> {
         unshare(CloneFlags::CLONE_NEWIPC)?;
         if !folder.starts_with(SHARED_MEMORY) {
@@ -119,8 +121,8 @@ fn unshare_mounts() -> io::Result<()> {
     Ok(())
 }
 
-/// Tries a few system calls in a temporary process.
-fn succeeds_in_child(calls: impl Fn() -> io::Result<()> + Send + Sync + 'static) -> io::Result<()> {
+/// Tries a few system calls in a temporary process, which then runs the empty program `true`.
+fn try_in_child(calls: impl Fn() -> io::Result<()> + Send + Sync + 'static) -> io::Result<()> {
     let mut command = Command::new("true");
     // SAFETY: both callers pass a few system calls without allocation.
     unsafe { command.pre_exec(calls) };

@@ -1,18 +1,20 @@
 //! Adds files to a recording that have appeared in a data folder without any recorded call.
 //!
 //! A `Recording` lists the system calls with which nodes change their files, to work out what a
-//! power loss can undo. It keeps two in-memory copies of the data folders: `first` from before
-//! those calls, and `latest` from after them. It must know a file before it can record a change to
-//! it.
+//! power loss can undo. It keeps two in-memory trees of the data folders: `first` from before those
+//! calls, and `latest` from after them. It must know a file before it can record a change to it.
 //!
-//! A container's files are an overlay, whose upper layer is in the data folder, under `LAYERS`.
-//! When the container first changes a file of its image, the kernel copies that file into the upper
-//! layer. No call of the node shows that. A program cannot tell the copy from the original, so the
-//! recording *adopts* it: adds it to `first` and `latest`, as if it had always been there.
+//! A container's files are an overlay file system, whose upper layer is in the data folder, under
+//! `LAYERS`. When the container first changes a file of its image, the kernel copies that file into
+//! the upper layer. No call of the node shows that. A program cannot tell the copy from the
+//! original, so the recording *adopts* it: adds it to both trees, as if it had always been there.
 //!
-//! `tribunal crashes` adopts only such copies. The recording of a run, called an *account*, also
-//! adopts any other unknown file in the data folder, such as one that another program has put
-//! there.
+//! There are two kinds of recording:
+//!
+//! - That of `tribunal crashes` adopts only the kernel's copies.
+//! - That of `tribunal run` (`is_account`) is an undo log for the fault `power-loss`. It also
+//!   adopts any other unknown file in the data folder, such as one that another program has put
+//!   there.
 
 use std::fs;
 use std::path::Path;
@@ -26,33 +28,39 @@ impl Recording {
     /// Adopts a path and the folders above it, as far as they exist and are unknown. `node` is the
     /// position of the node in the recording.
     pub(crate) fn adopt_copies(&mut self, node: usize, path: &Path) {
-        let Some(name) = self.name_of(node, path) else {
+        let Some(relative_path) = self.name_of(node, path) else {
             return;
         };
-        if !self.is_account() && !is_layered(name) {
+        let adopts_any_file = self.is_account();
+        if !adopts_any_file && !is_layered(relative_path) {
             return;
         }
 
-        let mut place = self.folders[node].clone();
+        // Descend from the data folder, both on the real disk and in the tree `latest`.
+        let mut real_path = self.folders[node].clone();
         let mut folder = Some(self.latest.roots[node]);
-        for part in name {
-            place.push(part);
-            folder = folder.and_then(|folder| self.find_or_adopt(folder, &place));
+        for part in relative_path {
+            real_path.push(part);
+            folder = folder.and_then(|folder| self.find_or_adopt(folder, &real_path));
         }
     }
 
-    /// Adopts all unknown files of all nodes. A `chown` in a container can cause many copies.
+    /// Searches the data folders of all nodes for files to adopt, before the recording is compared
+    /// with the real files. One `chown` in a container can have caused many copies.
     pub(crate) fn adopt_all_copies(&mut self) {
         for node in 0..self.folders.len() {
-            let mut left = vec![self.folders[node].clone()];
-            if !self.is_account() {
-                left[0].push(LAYERS);
+            let mut top = self.folders[node].clone();
+            let adopts_any_file = self.is_account();
+            if !adopts_any_file {
+                top.push(LAYERS);
             }
-            while let Some(path) = left.pop() {
+
+            let mut to_visit = vec![top];
+            while let Some(path) = to_visit.pop() {
                 self.adopt_copies(node, &path);
                 if !path.is_symlink() {
                     let entries = fs::read_dir(&path).into_iter().flatten().flatten();
-                    left.extend(entries.map(|entry| entry.path()));
+                    to_visit.extend(entries.map(|entry| entry.path()));
                 }
             }
         }
@@ -69,22 +77,22 @@ impl Recording {
             return None;
         }
 
-        // Only an account adopts the files of other programs. Such a program may have synced its
-        // file, so a power loss must not remove it. That could happen if it undid an unsynced
-        // change to the folder's entries, or to the folder's own name. So count those changes as
-        // synced.
+        // In a run, the file may come from another program, which may have synced it. So a
+        // simulated power loss must not remove it. But the power loss could undo the node's
+        // unsynced creation or rename of the folder, or a change to its entries, and take the file
+        // with it. To prevent that, count those changes as synced.
         if self.is_account() && self.files_with_unsynced_names().contains(&folder) {
             self.count_as_synced([folder]);
         }
 
-        // Both copies must number their files alike. Even a failed import may have added some
+        // Both trees must number their files alike. Even a failed import may have added some
         // files, so copy them to `first` before checking the result.
         let imported = self.latest.import(path);
         self.first.inodes.copy_new(&self.latest.inodes);
 
         let id = imported.ok()?;
-        for copy in [&mut self.first, &mut self.latest] {
-            let entries = &mut copy.inodes[folder].entries;
+        for tree in [&mut self.first, &mut self.latest] {
+            let entries = &mut tree.inodes[folder].entries;
             entries.entry(name.to_owned()).or_insert(id);
         }
         Some(id)

@@ -1,9 +1,10 @@
 //! Undoes unsynced changes in the real files of a dead node, for the fault `power-loss`.
 //!
-//! While the node ran, the harness kept its *account*: a `Recording` of the node's system calls,
-//! split into *steps*, the smallest changes that a disk can lose. The account has in-memory copies
-//! of the data folder before those steps (`first`) and after them (`latest`). The copies have only
-//! the *backed-up* pages, which were read before a call changed them.
+//! While the node ran, the harness kept an undo log of its data folder, which the code calls its
+//! *account*. That is a `Recording` of the node's system calls, split into *steps*, the smallest
+//! changes that a disk can lose. The account also has in-memory copies of the folder before those
+//! steps (`first`) and after them (`latest`). To save memory, the copies have only the *backed-up*
+//! pages: the harness read these from the real files just before a call changed them.
 //!
 //! `lose_power` goes like this:
 //!
@@ -13,6 +14,13 @@
 //! 3. `disk_after` applies all other steps to a copy of `first`.
 //! 4. `describe_loss` sums up the difference for the report, and `put_in_place` changes the real
 //!    files.
+//!
+//! The account also notes two special cases:
+//!
+//! - If the power fails during a write, that write is *torn*. None of it has reached the real file,
+//!   but a first part of it may reach the disk.
+//! - After a failed sync, Linux treats the file's dirty pages as clean. These *dropped* pages are
+//!   in the real file, but never reach the disk.
 
 mod in_place;
 #[cfg(all(test, target_os = "linux"))]
@@ -66,15 +74,15 @@ pub(crate) struct DiskLoss {
 }
 
 impl Recording {
-    /// Discards unsynced changes from the real files, and closes the account. Everything that is
+    /// Discards unsynced changes from the real files, and empties the account. Everything that is
     /// left counts as synced.
     pub(crate) fn lose_power(
         &mut self,
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
-        // An account is idle until it is opened, which reads the names and sizes of the files. The
-        // node's first call does that, but there may have been none.
+        // The node's first call opens the account, which reads the names and sizes of the files.
+        // The node may have made no call, so make sure of it here.
         self.open_account();
         self.compare_with_files();
 
@@ -92,8 +100,9 @@ impl Recording {
         }
 
         let mut result = Ok(());
-        // An account stays idle only if `open_account` could not read the data folder.
-        if !self.is_idle() {
+        // `open_account` has failed only if it could not read the data folder.
+        let is_open = !self.is_idle();
+        if is_open {
             let crash = self.draw_crash(extent, rng);
             let disk = self.disk_after(&crash);
             self.describe_loss(&disk, &mut loss);
@@ -118,8 +127,8 @@ impl Recording {
         for id in Vec::from_iter(self.watched.keys().copied()) {
             self.unwatch(id);
         }
-        // Drop the steps that are already durable, and add the files that came from outside the
-        // node.
+        // Apply the steps that are already durable to `first`, and add the files that came from
+        // outside the node.
         self.write_back();
         self.adopt_all_copies();
 
@@ -132,12 +141,14 @@ impl Recording {
         }
 
         // A step can only be undone if it was the last change to its file. So a file that differs
-        // from the recording counts as synced.
+        // from the recording counts as synced. The reversed list has each folder after its content.
         for (path, id) in self.latest.list(&self.folders).into_iter().rev() {
+            // No step records a change of permissions, so take them from the real file.
             self.copy_permissions(id, &path);
             if path.symlink_metadata().is_err() {
                 self.forget_missing(id, &path);
             } else if !self.has_content_of(id, &path).unwrap_or(false) {
+                // The whole file counts as synced, including its dropped pages.
                 self.account().dropped.retain(|(file, _)| *file != id);
                 self.count_as_synced([id]);
                 self.unexplained_file = Some(path);
@@ -148,6 +159,7 @@ impl Recording {
     /// Removes the name of a recorded file that does not exist. Either a kill came before its
     /// creation, or another program has deleted it.
     fn forget_missing(&mut self, id: InodeId, path: &Path) {
+        // Every step belongs to a call, so record the removal as a call of the harness.
         self.begin_own_call();
         self.set_names(ONLY_NODE, &[(path, None)]);
         // A file with content was certainly created, so another program has deleted it. Its content
@@ -157,7 +169,8 @@ impl Recording {
         }
     }
 
-    /// Returns whether the real file matches the recording in its size and its backed-up pages.
+    /// Returns whether the real file matches the recording in its size and its backed-up pages. A
+    /// file that no call has written to matches, and so does anything but a regular file.
     fn has_content_of(&mut self, id: InodeId, path: &Path) -> io::Result<bool> {
         let Some(backed_up) = self.account().backed_up.get(&id).cloned() else {
             return Ok(true);
@@ -181,18 +194,23 @@ impl Recording {
     /// under which a file can get its new size without the appended data, and so end in zeros. A
     /// correct store may refuse to start from such a file, so a run avoids them.
     fn draw_crash(&mut self, extent: LossExtent, rng: &mut FaultRng) -> CrashState {
+        // A torn write adds steps after those of the complete calls:
+        //
+        //   complete calls | first part of the torn write | rest of the torn write
+        //                  ^ torn_start                   ^ torn_rest
+        //
+        // Without a torn write, both of its parts are empty.
         let torn_start = self.steps.len();
-        // If the power failed during a write, add that write, of which only the first part arrives.
         let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
-        // A crash lies just before a call, so add an empty call at the end.
+        // A `CrashState` names the call that the crash prevents, so add an empty call at the end.
         self.add_phase_end(ONLY_NODE);
         let call = self.calls.len() - 1;
 
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let unsynced = rules.unsynced(self, call);
         let mut lost = unsynced.clone();
-        // A failed sync may have *dropped* pages, which then never reach the disk. In that case,
-        // lose everything. Otherwise a new size could arrive without its dropped page.
+        // If there are dropped pages, lose everything. Otherwise a file's new size could reach the
+        // disk without its dropped page, and the file would have zeros there.
         if extent == LossExtent::Drawn && self.account().dropped.is_empty() {
             lost = draw_loss(&rules, &self.steps, &unsynced, rng);
         }
@@ -212,7 +230,7 @@ impl Recording {
     }
 
     /// Records the torn write as two writes. Returns the first step of the second write, which
-    /// never arrives.
+    /// never arrives. Returns `None` if there is no torn write, or if no part of it arrives.
     fn add_torn_write(&mut self, rng: &mut FaultRng) -> Option<usize> {
         let TornWrite { id, offset, bytes } = self.account().torn.take()?;
         let (path, _) = self
@@ -249,8 +267,10 @@ impl Recording {
 
     /// Fills `loss` with the differences between the latest files and `disk`.
     fn describe_loss(&mut self, disk: &DiskImage, loss: &mut DiskLoss) {
-        let before = BTreeMap::from_iter(self.latest.list(&[PathBuf::new()]));
-        let after = BTreeMap::from_iter(disk.list(&[PathBuf::new()]));
+        // With an empty root, the paths are relative to the data folder.
+        let root = [PathBuf::new()];
+        let before = BTreeMap::from_iter(self.latest.list(&root));
+        let after = BTreeMap::from_iter(disk.list(&root));
         let back = after
             .iter()
             .filter(|(name, id)| before.get(*name) != Some(id));

@@ -8,8 +8,12 @@
 //! data folders. Each page that differs is recorded like a call of its own. The time of that change
 //! is unknown, so no crash is planned there.
 //!
-//! `tribunal crashes` compares before every call of any node. The recording of a run, called an
-//! *account*, compares a file only before a call on the same file, and at a power failure.
+//! There are two kinds of recordings, which compare at different times:
+//!
+//! - The *full* recording of `tribunal crashes` compares all watched files before every call of any
+//!   node.
+//! - A run keeps only an undo log of the unsynced changes, called an *account*. That compares a
+//!   file before a call on the same file, and at a power failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -27,7 +31,9 @@ use crate::disk::mappings::{FileMapping, read_maps};
 /// A file that changes without a call that shows the data.
 #[derive(Debug)]
 pub(crate) struct WatchedFile {
+    /// The position of the file's node in the recording.
     node: usize,
+    /// The name by which the descriptions of calls refer to the file.
     pub(super) name: String,
     pub(super) file: File,
     /// The processes that have mapped the file. Without any, the file changes only during a copy.
@@ -59,8 +65,8 @@ impl WatchedFile {
 }
 
 impl Recording {
-    /// Compares a file with the recording before every call from now on. `path` must currently lead
-    /// to the file.
+    /// Starts to watch a file, unless it is watched already. `path` must currently lead to the
+    /// file. Returns `None` if the file cannot be opened.
     pub(crate) fn watch(
         &mut self,
         node: usize,
@@ -100,13 +106,13 @@ impl Recording {
                 node,
                 name,
                 file,
-
                 synced_copies: BTreeMap::new(),
             },
         );
         Some(())
     }
 
+    /// Notes that a process has mapped a watched file.
     pub(crate) fn note_mapping(&mut self, id: InodeId, process: Option<u32>) {
         self.watched
             .entry(id)
@@ -144,13 +150,15 @@ impl Recording {
         let mut maps = BTreeMap::new();
         let mut unused = Vec::new();
         for (id, watched) in older {
-            // An overlay may show another inode in a mapping.
             let inode = watched.file.metadata().map_or(0, |about| about.ino());
             let has_mapping = |process: &u32| {
                 let all = maps.entry(*process).or_insert_with(|| read_maps(*process));
+                // On an overlay file system, a mapping may show another inode, so the name counts
+                // too.
                 let is_this =
                     |it: &FileMapping| it.inode == inode || it.path.ends_with(&watched.name);
-                // A process that has ended may have left its mappings to a child, as a daemon does.
+                // A process without any mappings has ended. It may have left them to a child, as a
+                // daemon does, so the file stays watched.
                 all.is_empty() || all.iter().any(is_this)
             };
             if !watched.mapped_by.iter().any(has_mapping) {
@@ -198,6 +206,7 @@ impl Recording {
         self.watched = all;
     }
 
+    /// Records each page in which a file differs from the recording, as a call of its own.
     fn record_changes(&mut self, id: InodeId, watched: &mut WatchedFile) {
         watched.is_comparable &= !self.is_account() || is_small(&watched.file, 0);
         if !watched.is_comparable {
@@ -247,16 +256,18 @@ impl Recording {
         let size = file.metadata().map_or(0, |about| about.len());
 
         // The last page of a file that has grown carries the new size, even if it is all zeros.
-        let mut new_last = None;
+        let mut grown_last_page = None;
         if size > recorded.size {
-            new_last = Some((size - 1) / PAGE);
+            grown_last_page = Some((size - 1) / PAGE);
         }
 
         // `read_pages` leaves out zeros, which may have replaced data.
-        for number in recorded.pages.keys().copied().chain(new_last) {
+        for number in recorded.pages.keys().copied().chain(grown_last_page) {
             pages.entry(number).or_insert_with(|| EMPTY.to_vec());
         }
-        pages.retain(|number, page| page != recorded.page(*number) || Some(*number) == new_last);
+        pages.retain(|number, page| {
+            page != recorded.page(*number) || Some(*number) == grown_last_page
+        });
 
         let changed = pages.into_iter().map(|(number, mut bytes)| {
             let offset = number * PAGE;

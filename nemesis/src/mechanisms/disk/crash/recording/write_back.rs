@@ -1,7 +1,7 @@
 //! Limits the memory that the fault `power-loss` needs during a run.
 //!
-//! To undo unsynced changes, the harness keeps an *account* for each node: a `Recording` whose
-//! field `account` is set. It has these parts:
+//! To undo unsynced changes, the harness keeps an undo log for each node. That is a `Recording`
+//! whose field `account` is set, which holds the extra bookkeeping. The log has these parts:
 //!
 //! - `first`, an in-memory copy of the data folder as it is on the disk.
 //! - `steps`, the smallest changes that the node's system calls have made since. A step is *safe*
@@ -14,6 +14,14 @@
 //!
 //! A *watched* file changes without calls, as a mapped file does. Its steps are found by comparing
 //! it with `latest`, so all its pages stay backed up, unless it is too large to compare.
+//!
+//! After each system call, `limit_memory` runs those of these clean-ups that are due:
+//!
+//! 1. Write back, if many steps or calls have piled up, if the log is full, or if a file could not
+//!    be backed up.
+//! 2. If a full log is still more than half full, pretend that the busiest files were synced.
+//! 3. Stop watching files that are not mapped any more.
+//! 4. Forget deleted files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -33,7 +41,8 @@ pub(super) const HELD_MAX: usize = 16_384;
 const WATCHED_BATCH: usize = 4;
 
 /// The minimum growth between two write-backs. A write-back visits all held steps, so it waits
-/// until their number has doubled and grown by this much.
+/// until their number has doubled and grown by this much. The search for deleted files waits for
+/// the number of files in the same way.
 const BATCH: usize = 128;
 
 impl Recording {
@@ -98,6 +107,7 @@ impl Recording {
 
     /// Applies the safe steps to `first`, and drops them.
     pub(super) fn write_back(&mut self) {
+        // Remember that the node has changed its folder, before the steps that show it are dropped.
         self.account().has_changes = self.has_changes();
         let are_safe = self.find_safe_steps();
         for (step, is_safe) in take(&mut self.steps).into_iter().zip(are_safe) {
@@ -112,13 +122,16 @@ impl Recording {
         self.free_pages();
     }
 
+    /// Returns for each step whether it is safe.
     fn find_safe_steps(&self) -> Vec<bool> {
         // A power loss in a run always follows the rules of ext4.
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let mut are_safe = Vec::from_iter((0..self.steps.len()).map(|step| rules.is_safe(step)));
 
-        // A write must not come back after a truncation has cut it off. So the write counts as safe
-        // when the truncation does.
+        // Say that an unsynced write is followed by a safe truncation, which cuts it off. If only
+        // the truncation were written back, the write would stay in `steps`, and a power loss could
+        // apply it after the truncation. So the write counts as safe too. Go backwards, and track
+        // for each file the first page that a later safe truncation has cut.
         let mut first_cut_pages = BTreeMap::new();
         for (step, is_safe) in self.steps.iter().zip(&mut are_safe).rev() {
             let first_cut = first_cut_pages.entry(step.inode).or_insert(u64::MAX);
@@ -170,6 +183,7 @@ impl Recording {
         for step in &self.steps {
             match (step.inode, &step.change) {
                 (Some(id), Change::Page(bytes, _)) => pages.insert((id, bytes.start / PAGE)),
+                // A write has extended the file. Keep the page in which it now ends.
                 (Some(id), Change::Grow(size)) => pages.insert((id, (size - 1) / PAGE)),
                 (Some(id), _) => whole.insert(id),
                 (None, _) => continue,
@@ -200,15 +214,15 @@ impl Recording {
     fn forget_deleted_files(&mut self) {
         // Mark every file that is reachable from a step, a root or a watch, and then sweep the
         // rest.
-        let mut waiting = Vec::from_iter(self.files_with_unsynced_names());
-        waiting.extend(self.steps.iter().filter_map(|step| step.inode));
-        waiting.extend(self.first.roots.iter().chain(self.watched.keys()));
+        let mut to_visit = Vec::from_iter(self.files_with_unsynced_names());
+        to_visit.extend(self.steps.iter().filter_map(|step| step.inode));
+        to_visit.extend(self.first.roots.iter().chain(self.watched.keys()));
 
         let mut kept = BTreeSet::new();
-        while let Some(id) = waiting.pop() {
+        while let Some(id) = to_visit.pop() {
             if kept.insert(id) {
-                waiting.extend(self.first.inodes[id].entries.values());
-                waiting.extend(self.latest.inodes[id].entries.values());
+                to_visit.extend(self.first.inodes[id].entries.values());
+                to_visit.extend(self.latest.inodes[id].entries.values());
             }
         }
 

@@ -3,8 +3,12 @@
 //! crash can leave. It makes these calls itself, to learn their result.
 //!
 //! `tribunal crashes` keeps a full recording, with the content of all files. The fault `power-loss`
-//! keeps only an *account* of the unsynced changes. To undo a deletion, an account must back up the
-//! file first.
+//! keeps only an undo log of the unsynced changes, which the recording calls an *account*. To undo
+//! a deletion, that log must back up the file first.
+//!
+//! A container's files are in an overlay. The overlay copies a file from the image into the data
+//! folder when it first changes. If a file of the image is deleted, it leaves a marker under that
+//! name, a *whiteout*. That marker must not be mistaken for the file itself.
 
 use std::ffi::{CString, OsStr};
 use std::fs::Permissions;
@@ -15,10 +19,12 @@ use crate::disk::container::ContainerView;
 
 impl NodeCall<'_> {
     /// Performs a call on names, and records it if it succeeds. Returns `None` if the call is left
-    /// to the kernel. `folders` holds the positions of the call's folder arguments, each of which
-    /// is followed by a path.
-    pub(super) fn change_names(&mut self, verb: &str, folders: &[usize]) -> Option<CallReply> {
-        let paths = folders.iter().map(|at| self.call.resolved_path(*at));
+    /// to the kernel. `verb` names the call in reports, such as `rename`, `delete` or `link`.
+    ///
+    /// Each path of such a call takes two arguments: a folder's descriptor, and a path relative to
+    /// it. `folder_args` has the position of each descriptor, such as 0 and 2 for `renameat`.
+    pub(super) fn change_names(&mut self, verb: &str, folder_args: &[usize]) -> Option<CallReply> {
+        let paths = folder_args.iter().map(|at| self.call.resolved_path(*at));
         let paths: Vec<_> = paths.collect::<Option<_>>()?;
         let names = paths.iter();
         let names = names.filter_map(|path| self.recording.name_of(self.node, path));
@@ -27,7 +33,7 @@ impl NodeCall<'_> {
         if names.is_empty() {
             return None;
         }
-        // If the data folder itself is renamed or deleted, an account starts afresh, so there is
+        // If the data folder itself is renamed or deleted, the undo log starts afresh, so there is
         // nothing to record. A `mkdir` of that folder does not move it.
         if self.call.number != SYS_mkdirat && self.recording.close_if_moved(&paths) {
             return None;
@@ -36,18 +42,20 @@ impl NodeCall<'_> {
 
         // In a container, make the overlay copy the files from the image first, so that the
         // recording knows them.
-        for folder in folders {
+        for folder in folder_args {
             if let Some((view, path)) = self.call.resolved_in_container(*folder) {
                 self.copy_up_resolved(&view, &path);
             }
         }
 
-        // Find the file that each path names before the call. Add it if it has come from an image,
-        // note it if no call explains it, and remember its identity in case it loses its name.
+        // Find the recorded file that each path names before the call.
         let mut before = Vec::new();
         for path in &paths {
+            // The recording may not know the file yet, as when it has just come from an image.
             self.recording.adopt_copies(self.node, path);
+            // If it is still unknown, the recording is incomplete, and notes that.
             self.recording.check_is_known(self.node, path, &text);
+            // The node may have the file open, and go on writing after the file has lost its name.
             let id = self.recording.remember_identity(self.node, path);
             before.push(id.filter(|_| !is_whiteout_at(path)));
         }
@@ -68,10 +76,10 @@ impl NodeCall<'_> {
             }
         }
 
-        let result = self.call.perform(folders, &paths)?;
+        let result = self.call.perform(folder_args, &paths)?;
         if result.is_ok() {
             self.begin(text);
-            self.record_meanings(verb, &paths, before);
+            self.record_new_names(verb, &paths, before);
         }
         Some(reply_with(result))
     }
@@ -92,9 +100,8 @@ impl NodeCall<'_> {
         self.recording.find_open(self.node, file)
     }
 
-    /// Records the *meaning* of each path after a call: the file that it names, or none. `before`
-    /// has the files that the paths named before the call. If `a` named the file F, and `b` named
-    /// G:
+    /// Records the file that each path names after a call, if any. `before` has the files that the
+    /// paths named before the call. If `a` named the file F, and `b` named G:
     ///
     /// | call | `a` | `b` |
     /// |---|---|---|
@@ -105,42 +112,45 @@ impl NodeCall<'_> {
     ///
     /// So a path that still exists gets the former file of the other path. A new folder or symbolic
     /// link has no former file, and is read from the real disk.
-    fn record_meanings(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
+    fn record_new_names(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
         let (node, recording) = (self.node, &mut *self.recording);
         // The real folder decides below whether a name still exists. After an exchange, or a rename
         // to another name of the same file, both names do.
-        let mut meanings = Vec::new();
+        let mut names_after = Vec::new();
         let with_other_file = paths.iter().zip(before.into_iter().rev());
+        // The source of a link keeps its file.
         let unchanged_paths = usize::from(verb == "link");
-        for (path, known) in with_other_file.skip(unchanged_paths) {
+        for (path, moved_here) in with_other_file.skip(unchanged_paths) {
             let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
             let id = if exists {
                 // An overlay leaves a whiteout under the name that a file of an image has lost.
-                let known = known.filter(|_| !is_whiteout_at(path));
-                known.or_else(|| recording.import(path))
+                let moved_here = moved_here.filter(|_| !is_whiteout_at(path));
+                moved_here.or_else(|| recording.import(path))
             } else {
                 None
             };
-            meanings.push((path.as_path(), id));
+            names_after.push((path.as_path(), id));
         }
-        recording.set_names(node, &meanings);
+        recording.set_names(node, &names_after);
     }
 }
 
 impl SystemCall {
+    /// Returns whether this is a `linkat` whose source is the file behind a symbolic link or a
+    /// descriptor, and not the path itself.
     fn follows_link_source(self) -> bool {
         let flags = self.arguments[4] as i32;
         self.number == SYS_linkat && flags & (AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) != 0
     }
 
     /// Performs a call on names in the harness, with these paths in place of the node's.
-    fn perform(self, folders: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
+    fn perform(self, folder_args: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
         let path_for_harness =
             |(folder, path): (&usize, &PathBuf)| match self.resolved_in_container(*folder) {
                 Some((view, inside)) => c_path(&view.through_mounts(&inside)),
                 None => c_path(path),
             };
-        let texts: Vec<_> = folders
+        let c_paths: Vec<_> = folder_args
             .iter()
             .zip(paths)
             .map(path_for_harness)
@@ -152,7 +162,7 @@ impl SystemCall {
 
         let mut a = self.arguments;
         // Point the arguments at the harness's own copies of the paths.
-        for (folder, text) in folders.iter().zip(&texts) {
+        for (folder, text) in folder_args.iter().zip(&c_paths) {
             (a[*folder], a[folder + 1]) = (CWD, text.as_ptr() as u64);
         }
         if self.number == SYS_symlinkat {
@@ -165,6 +175,7 @@ impl SystemCall {
 
         // SAFETY: the paths outlive the call, and its other arguments are numbers.
         let call = || Errno::result(unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) });
+        // A server in a container may run as another user, and must own the files that it creates.
         let result = match ContainerView::of(self.process) {
             Some(_) => self.as_caller(call)?,
             None => call(),
@@ -172,7 +183,7 @@ impl SystemCall {
 
         if result.is_ok() && self.number == SYS_mkdirat {
             // The kernel has applied the umask of the harness, so apply the node's instead.
-            let folder = Path::new(OsStr::from_bytes(texts[0].as_bytes()));
+            let folder = Path::new(OsStr::from_bytes(c_paths[0].as_bytes()));
             let _ = set_permissions(folder, a[2] as u32 & !umask);
         }
         Some(result)

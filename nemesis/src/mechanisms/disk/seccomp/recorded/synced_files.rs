@@ -2,20 +2,27 @@
 //! changes to files, to work out which disks a crash can leave. A sync makes some of those changes
 //! durable, so this module finds the files and ranges that it covers.
 //!
-//! `tribunal crashes` keeps a full recording. Its crashes are only simulated, so most syncs need
-//! not really happen, and are answered with success without reaching the kernel. The fault
-//! `power-loss` keeps an *account*, which has only the unsynced changes, and leaves all syncs to
-//! the kernel.
+//! For each sync, `reply_to_sync` decides whether the kernel performs it, and `record_sync` adds it
+//! to the recording. Both depend on the kind of recording:
+//!
+//! - `tribunal crashes` keeps a full recording. Its crashes are only simulated, so most syncs need
+//!   not really happen, and get a faked success. While the cluster serves clients, the harness
+//!   holds each sync back for as long as a disk would take (`PendingSync::finish_later`).
+//! - The fault `power-loss` of a run keeps only an undo log of the unsynced changes (`is_account`).
+//!   Each sync is recorded at once, and continues to the kernel.
 
 use std::ops::Range;
 
 use super::*;
 use crate::disk::seccomp::syncs::{MappedRange, is_on_file_system_of};
 
-const ALL: Range<u64> = 0..u64::MAX;
+const WHOLE_FILE: Range<u64> = 0..u64::MAX;
 
-const OUTSIDE: &str = "a file outside the data folder was synced, and no crash takes it back";
-const NOTHING_SYNCED: &str = "Linux refuses or ignores a sync of the node, so it made nothing safe";
+// Notes for the user's report. The recording keeps each note once, with the first file that it
+// concerns.
+const OUTSIDE_NOTE: &str = "a file outside the data folder was synced, and no crash takes it back";
+const NOTHING_SYNCED_NOTE: &str =
+    "Linux refuses or ignores a sync of the node, so it made nothing safe";
 
 /// The part of a file that a sync covers.
 struct SyncedRange {
@@ -25,11 +32,11 @@ struct SyncedRange {
     bytes: Range<u64>,
 }
 
-/// A sync that has begun.
+/// A sync that has begun, but is not in the recording yet.
 pub struct PendingSync {
     ranges: Vec<SyncedRange>,
     /// The number of changes that were recorded before the sync began. It covers only those.
-    began: usize,
+    changes_before: usize,
     /// The serial number of the sync's recording. The recorder may have begun another by the time
     /// the sync finishes.
     generation: u64,
@@ -52,7 +59,7 @@ impl PendingSync {
     fn finish(self, recording: &mut Recording, node: usize) {
         for range in self.ranges {
             recording.begin_call(node, format!("sync {}", range.name));
-            recording.sync(range.inode, range.bytes, self.began);
+            recording.sync(range.inode, range.bytes, self.changes_before);
         }
     }
 }
@@ -62,19 +69,22 @@ impl NodeCall<'_> {
     /// time.
     pub fn reply_to_sync(&self, scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
         match scope {
-            // In a run, the timing of syncs matters.
+            // An undo log belongs to a run, whose nodes must see the real timing of their syncs.
             _ if self.recording.is_account() => CallReply::Continue,
             SyncScope::File(file) if recorder.is_on_data_device(*file) => DONE,
             SyncScope::FileSystem(_) | SyncScope::Everything => DONE,
-            // The kernel might refuse any other sync, and the node must see that.
+            // This leaves `msync`, invalid calls, and files on other file systems. The kernel
+            // might refuse these, and the node must see that.
             _ => CallReply::Continue,
         }
     }
 
-    /// Records a sync, or returns it if it must take some time first.
+    /// Records a sync, or returns it if it must take some time first. The caller then passes it to
+    /// `finish_later` before it replies to the node.
     pub fn record_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
         let sync = self.begin_sync(scope)?;
-        // Only while the cluster serves clients can an early response overtake the sync.
+        // The delay only exposes early acknowledgements, so it needs clients. An undo log never has
+        // the stage `Serving`.
         if self.recording.is_serving() {
             return Some(sync);
         }
@@ -99,10 +109,10 @@ impl NodeCall<'_> {
         }
 
         let ranges = match scope {
-            SyncScope::File(file) => vec![self.synced_file(file)?],
+            SyncScope::File(file) => vec![self.range_of_file(file)?],
             SyncScope::Mapped(ranges) => {
                 let ranges = ranges.into_iter();
-                ranges.filter_map(|it| self.synced_mapping(it)).collect()
+                ranges.filter_map(|it| self.range_of_mapping(it)).collect()
             }
             SyncScope::FileSystem(file)
                 if is_on_file_system_of(file, &self.recording.folders[self.node]) =>
@@ -117,26 +127,32 @@ impl NodeCall<'_> {
         };
 
         Some(PendingSync {
-            began: self.recording.begin_sync(ranges.iter().map(|it| it.inode)),
+            changes_before: self.recording.begin_sync(ranges.iter().map(|it| it.inode)),
             ranges,
             generation: self.recording.generation,
         })
     }
 
+    /// Notes for the report that a sync has made nothing durable.
     fn note_useless_sync(&mut self) {
-        // The first argument of `msync` is an address.
+        // Name the file of the descriptor in the first argument. `msync` has an address there.
         let mut file = None;
         if self.call.number != SYS_msync {
             file = self.call.file(0).path();
         }
-        self.recording.notes.entry(NOTHING_SYNCED).or_insert(file);
+        self.recording
+            .notes
+            .entry(NOTHING_SYNCED_NOTE)
+            .or_insert(file);
     }
 
-    fn synced_file(&mut self, file: OpenFile) -> Option<SyncedRange> {
+    /// Returns the range that an `fsync` or `fdatasync` covers, or `None` if the call cannot affect
+    /// the data folder.
+    fn range_of_file(&mut self, file: OpenFile) -> Option<SyncedRange> {
         let path = file.path()?;
         let id = match self.find_open() {
             Some(id) => id,
-            None => self.synced_elsewhere(
+            None => self.placeholder_for(
                 &path,
                 is_on_file_system_of(file, &self.recording.folders[self.node]),
             )?,
@@ -144,15 +160,16 @@ impl NodeCall<'_> {
         Some(SyncedRange {
             inode: Some(id),
             name: self.name(&path),
-            bytes: ALL,
+            bytes: WHOLE_FILE,
         })
     }
 
-    fn synced_mapping(&mut self, range: MappedRange) -> Option<SyncedRange> {
+    /// Like `range_of_file`, for one of the mappings that an `msync` covers.
+    fn range_of_mapping(&mut self, range: MappedRange) -> Option<SyncedRange> {
         let (path, name) = (&range.path, self.name(&range.path));
         let id = match self.recording.find_mapped(self.node, path, range.inode) {
             Some(id) => id,
-            None => self.synced_elsewhere(path, self.is_on_data_device(path))?,
+            None => self.placeholder_for(path, self.is_on_data_device(path))?,
         };
         // `mprotect` may have made the mapping writable since it was created. Writes to memory
         // cause no calls, so watch the file from now on: compare it with the recording at later
@@ -179,14 +196,14 @@ impl NodeCall<'_> {
     /// On ext4, a sync of any file commits the journal, and so makes earlier creations and renames
     /// in the data folder durable. The disk models with a journal apply that to every recorded
     /// sync. So a sync of an empty placeholder has just this effect, and saves no data.
-    fn synced_elsewhere(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
+    fn placeholder_for(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
         if self.recording.name_of(self.node, path).is_some() {
             let call = format!("sync {}", self.name(path));
             // If no recorded call has created the file, this notes that the recording is
             // incomplete.
             self.recording.check_is_known(self.node, path, &call);
         } else if path.is_file() {
-            let note = self.recording.notes.entry(OUTSIDE);
+            let note = self.recording.notes.entry(OUTSIDE_NOTE);
             note.or_insert(Some(path.to_owned()));
         }
 
@@ -202,6 +219,6 @@ fn all_files() -> SyncedRange {
     SyncedRange {
         inode: None,
         name: "all files".to_owned(),
-        bytes: ALL,
+        bytes: WHOLE_FILE,
     }
 }

@@ -1,17 +1,27 @@
 //! Performs and records the writes of a node. The harness intercepts the calls of a node with
-//! seccomp, and records them to work out which disks a crash can leave. It makes a write itself
-//! where it can, to learn the result.
+//! seccomp, and records them to work out which disks a crash can leave. seccomp shows a call before
+//! it runs, but not its result. So `NodeCall::write` makes the write itself where it can:
+//!
+//! 1. Copy the data from the node's memory (`NodeWrite`).
+//! 2. Bring the recording up to date, and save the pages that the write will replace.
+//! 3. Write through a duplicate of the node's descriptor.
+//! 4. Record the bytes that the kernel accepted, and a sync if the write implies one.
+//! 5. Give the node the result of step 3.
+//!
+//! If step 3 is impossible, the write is recorded as if it succeeds, and the node's own call goes
+//! on.
 
 use super::*;
 use crate::disk::calls::{EMPTY, PAGE};
 
-/// The time after which a write that has not arrived has probably failed.
+/// The time that `GrowingFile` waits for a node's own append. After that, it has probably failed.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
 /// A part of a write, copied from the node. The copy has the same alignment within a page as the
 /// original, so the kernel refuses it for `O_DIRECT` exactly if it would refuse the original.
 struct WritePart {
     buffer: Vec<u8>,
+    /// The position in `buffer` at which the data begins, after the padding.
     start: usize,
 }
 
@@ -47,8 +57,8 @@ impl WritePart {
 
 #[allow(non_upper_case_globals)]
 impl NodeWrite {
-    /// Copies a write from the node's memory. Returns `None` if the call shows no data, or the
-    /// kernel will refuse its arguments.
+    /// Copies a write from the node's memory. Returns `None` if the call is no plain write, such as
+    /// a copy between two files, or if the kernel will refuse its arguments.
     fn read(call: SystemCall) -> Option<NodeWrite> {
         let [_, address, count, offset, _, flags] = call.arguments;
         let mut parts = Vec::new();
@@ -120,6 +130,7 @@ impl NodeCall<'_> {
     ///   the arguments are invalid, or the node has died.
     /// - The harness cannot perform the write for the node. It is then recorded as if it succeeds.
     pub(super) fn write(&mut self) -> Option<CallReply> {
+        // `file(0)` is the descriptor in the call's first argument.
         let file = self.call.file(0);
         let id = self.find_open()?;
         let write = NodeWrite::read(self.call)?;
@@ -146,13 +157,14 @@ impl NodeCall<'_> {
         // The node's file size limit would not apply to the harness, so the node makes a write
         // beyond that limit itself.
         let room = self.call.file_size_limit().saturating_sub(offset);
-        let mut result = None;
+        // The result of the write if the harness makes it, and `None` if it is left to the node.
+        let mut performed = None;
         if bytes.len() as u64 > room {
             bytes.truncate(room as usize);
         } else if let Some(borrowed) = self.call.borrow_descriptor() {
             let written = write.perform(&borrowed);
             bytes.truncate(written.unwrap_or(0) as usize);
-            result = Some(written);
+            performed = Some(written);
         } else {
             // The node will write by itself, unless it has just been killed. It then has no
             // descriptors any more, and nothing must be recorded.
@@ -162,17 +174,17 @@ impl NodeCall<'_> {
             }
         }
         if bytes.is_empty() {
-            return result.map(reply_with);
+            return performed.map(reply_with);
         }
 
         let size = bytes.len() as u64;
         let text = format!("write {size} bytes at {offset} of {name}");
         self.recording.add_call(self.node, text, Some(time));
-        // With a result, the harness has performed the write, which only has to be recorded.
-        // Otherwise the real file lags behind the recording for a moment. For a mapped file, that
-        // difference would be taken for a write through memory, so `Recording::write` also updates
-        // such a file in advance.
-        if result.is_some() {
+        // If the harness has performed the write, it only has to be recorded. Otherwise the real
+        // file lags behind the recording for a moment. For a mapped file, that difference would be
+        // taken for a write through memory, so `Recording::write` also updates such a file in
+        // advance.
+        if performed.is_some() {
             self.recording.add_pages(id, offset, &bytes);
         } else {
             self.recording.write(id, offset, &bytes);
@@ -186,13 +198,13 @@ impl NodeCall<'_> {
 
         // The node will append by itself. After the reply, `NodeCall::end` keeps the recording
         // locked until that has happened, so that appends reach the file in the recorded order.
-        if result.is_none() && self.recording.size(id) > size_before {
+        if performed.is_none() && self.recording.size(id) > size_before {
             self.growing = Some(GrowingFile {
                 file: File::open(file.proc_link()).ok()?,
                 size: self.recording.size(id),
             });
         }
-        result.map(reply_with)
+        performed.map(reply_with)
     }
 
     /// Records that the power fails during this call. If the call is a write, its beginning may
@@ -223,15 +235,15 @@ impl SystemCall {
     /// position. This can fail, because some containers forbid `pidfd_getfd`.
     fn borrow_descriptor(self) -> Option<File> {
         let process = c_long::from(self.whole_process()?);
-        let own = |number: c_long| {
+        let into_file = |number: c_long| {
             let number = Errno::result(number).ok()? as c_int;
             // SAFETY: the descriptor is new and has no other owner.
             Some(unsafe { File::from_raw_fd(number) })
         };
         // SAFETY: both calls take only numbers.
         let file = unsafe {
-            let handle = own(syscall(SYS_pidfd_open, process, 0))?;
-            own(syscall(
+            let handle = into_file(syscall(SYS_pidfd_open, process, 0))?;
+            into_file(syscall(
                 SYS_pidfd_getfd,
                 handle.as_raw_fd(),
                 self.file(0).number,

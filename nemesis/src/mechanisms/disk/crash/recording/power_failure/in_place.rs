@@ -1,6 +1,11 @@
-//! Changes the real files in place, so that they match a disk that a power failure could leave. The
-//! node's *account*, the recording of its unsynced changes, supplies that disk. The files cannot be
-//! written from scratch, because the account lacks most of their pages.
+//! The last step of the fault `power-loss`: changes the real files of a dead node, so that they
+//! match a disk that a power failure could have left.
+//!
+//! While the node ran, a `Recording` kept an undo log of its unsynced changes (`account()`). From
+//! that come two images in memory: `latest` matches the real files, and `disk` is the chosen state
+//! after the power failure. An image has all names and sizes, but only the pages that unsynced
+//! calls have touched. All other pages exist only in the real files. So the files cannot be written
+//! from scratch, and are patched and renamed in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -12,41 +17,43 @@ use crate::disk::calls::PAGE;
 use crate::disk::crash::image::{DiskImage, Inode, InodeId};
 use crate::disk::crash::{Recording, attributes};
 
-/// A temporary folder that holds a link to each file until the file has its earlier name back.
-const WAITING_ROOM: &str = ".tribunal-power-failure";
+/// The temporary folder for the hard links of `restore_names`.
+const LINK_FOLDER: &str = ".tribunal-power-failure";
 
 impl Recording {
     /// Restores the content of the real files to that of `disk`, and then their names.
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
         // The pages that unsynced calls have touched, by file. Only these can differ from `disk`.
-        // The account is closed afterwards, so they can be taken.
+        // The caller discards the undo log afterwards, so they can be moved out of it.
         let backed_up = std::mem::take(&mut self.account().backed_up);
-        let before = BTreeMap::from_iter(self.latest.list(&self.folders));
-        let after = BTreeMap::from_iter(disk.list(&self.folders));
+        // The inode at each path, in the real files and after the power failure.
+        let current = BTreeMap::from_iter(self.latest.list(&self.folders));
+        let target = BTreeMap::from_iter(disk.list(&self.folders));
 
         // Skip files that `disk` does not have. Such a file may have a hard link outside the data
         // folder, whose content must not change.
-        let kept = BTreeSet::from_iter(after.values());
-        for (path, id) in before.iter().filter(|(_, id)| kept.contains(id)) {
+        let surviving = BTreeSet::from_iter(target.values());
+        for (path, id) in current.iter().filter(|(_, id)| surviving.contains(id)) {
             let inode = &disk.inodes[*id];
-            if let Some(numbers) = backed_up.get(id)
+            if let Some(pages) = backed_up.get(id)
                 && path.symlink_metadata()?.is_file()
             {
-                restore_pages(path, inode, numbers)?;
+                restore_pages(path, inode, pages)?;
             }
             if inode.attributes != self.latest.inodes[*id].attributes {
                 attributes::write(&File::open(path)?, &inode.attributes)?;
             }
         }
 
-        if before == after {
+        if current == target {
             return Ok(());
         }
-        restore_names(disk, &before, &after, &self.folders[0].join(WAITING_ROOM))
+        restore_names(disk, &current, &target, &self.folders[0].join(LINK_FOLDER))
     }
 }
 
-fn restore_pages(path: &Path, inode: &Inode, numbers: &BTreeSet<u64>) -> io::Result<()> {
+/// Gives a real file the size of `inode`, and its content in the pages with these numbers.
+fn restore_pages(path: &Path, inode: &Inode, pages: &BTreeSet<u64>) -> io::Result<()> {
     // Some stores make a file read-only as soon as it is written.
     let permissions = fs::metadata(path)?.permissions();
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
@@ -54,43 +61,50 @@ fn restore_pages(path: &Path, inode: &Inode, numbers: &BTreeSet<u64>) -> io::Res
     fs::set_permissions(path, permissions)?;
 
     let file = file?;
-    for number in numbers {
+    for number in pages {
         file.write_all_at(inode.page(*number), number * PAGE)?;
     }
     file.set_len(inode.size)
 }
 
+/// Changes the real paths from `current` to `target`, in three steps. For example, if a rename of
+/// `tmp` to `state` is lost:
+///
+/// 1. Link each file that will get another path into `link_folder`. This keeps the file alive, with
+///    the pages that no image has.
+/// 2. Remove the changed paths of `current`, here `state`.
+/// 3. Create the changed paths of `target`, here `tmp`. Files with a link are linked from there,
+///    and all others are written from `disk`.
 fn restore_names(
     disk: &DiskImage,
-    before: &BTreeMap<PathBuf, InodeId>,
-    after: &BTreeMap<PathBuf, InodeId>,
-    waiting_room: &Path,
+    current: &BTreeMap<PathBuf, InodeId>,
+    target: &BTreeMap<PathBuf, InodeId>,
+    link_folder: &Path,
 ) -> io::Result<()> {
-    let is_changed = |path: &Path| path.ancestors().any(|it| before.get(it) != after.get(it));
-    let mut missing = Vec::from_iter(after.clone());
-    missing.retain(|(path, _)| is_changed(path));
+    // A path also counts as changed if one of its folders has.
+    let is_changed = |path: &Path| path.ancestors().any(|it| current.get(it) != target.get(it));
+    let mut to_create = Vec::from_iter(target.clone());
+    to_create.retain(|(path, _)| is_changed(path));
 
-    // A file that still exists must keep a name throughout, because only the real file has all its
-    // pages.
-    fs::create_dir(waiting_room)?;
-    let mut wanted = BTreeSet::from_iter(missing.iter().map(|(_, id)| *id));
-    let mut waiting = BTreeMap::new();
-    for (path, id) in before {
-        if wanted.remove(id) && path.symlink_metadata()?.is_file() {
-            let place = waiting_room.join(id.to_string());
-            fs::hard_link(path, &place)?;
-            waiting.insert(*id, place);
+    fs::create_dir(link_folder)?;
+    let mut needs_link = BTreeSet::from_iter(to_create.iter().map(|(_, id)| *id));
+    let mut links = BTreeMap::new();
+    for (path, id) in current {
+        if needs_link.remove(id) && path.symlink_metadata()?.is_file() {
+            let link = link_folder.join(id.to_string());
+            fs::hard_link(path, &link)?;
+            links.insert(*id, link);
         }
     }
 
     // Remove in reverse order, so that the content of a folder goes before the folder.
-    for (path, id) in before.iter().rev().filter(|(path, _)| is_changed(path)) {
+    for (path, id) in current.iter().rev().filter(|(path, _)| is_changed(path)) {
         if disk.inodes[*id].is_folder() {
             fs::remove_dir_all(path)?;
         } else {
             fs::remove_file(path)?;
         }
     }
-    disk.create(missing, waiting)?;
-    fs::remove_dir_all(waiting_room)
+    disk.create(to_create, links)?;
+    fs::remove_dir_all(link_folder)
 }
