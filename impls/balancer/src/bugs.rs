@@ -1,16 +1,21 @@
 //! The seeded bugs of the balancer. Each is a condition in the balancer's code that breaks one rule
 //! while the bug is turned on. This file only lists them.
 //!
-//! A *ticket* is the idempotency key of a request, which keeps a retry from being executed twice.
+//! A *front end* takes the clients' requests, and passes each to a *back end*. It *suspects* a back
+//! end that seems to be down. A *ticket* is the idempotency key of a request, which keeps a retry
+//! from being executed twice.
+//!
+//! `BUGS` is the catalogue from which users choose with `--bug`. `FIXES` lists real bugs of earlier
+//! releases, which can be turned on again. `retry-moves-the-key` is in both.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
-// Real bugs of earlier releases, which can be turned on again. The type is called `LaterBug`
-// because such bugs were added later than the ordinary seeded ones. Each number selects a bit in a
-// set of bugs, so it must be below 16, and unique within the protocol.
+// The switches for the bugs in `FIXES`. A `LaterBug` is a bug that was added after the type of the
+// protocol's configuration was released. So it has no field there, and is one bit in a set instead.
+// Its number selects that bit, and must be below 16, and unique within the protocol.
 pub(super) const RETRY_MOVES_KEY: LaterBug = LaterBug::new(10, "retry-moves-the-key");
 /// This bug serves only to check old traces, so it is not in `BUGS`.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(11, "requests-wait-without-limit");

@@ -10,11 +10,14 @@
 //! ⌈(n - 1 + k) / 2⌉ after it have k nodes in common. So a read still finds enough pieces of
 //! earlier writes. Two changes in a row may lose that. So after each change, every keeper
 //! *repairs*: it reads all texts that it knows, and stores their pieces on the current keepers. The
-//! next change usually waits for these repairs:
+//! next change usually waits for these repairs.
+//!
+//! Take five keepers and k = 2. A write reaches four of them. After one has left, a read asks three
+//! of the remaining four, and at least two of those have a piece. The rules are:
 //!
 //! | change | allowed if |
 //! |---|---|
-//! | `Out` | all other keepers have repaired, and fewer nodes are excluded than pieces may be missing |
+//! | `Out` | all other keepers have repaired, and the code has a spare piece for each excluded node |
 //! | `Leave` | `Out` is allowed, and either two keepers remain, or there are only two nodes and both have repaired |
 //! | `In` | all keepers have repaired, or the node was the last to leave |
 //! | `Return` | `In` is allowed, or the new quorum leaves out fewer than k keepers |
@@ -71,7 +74,8 @@ impl Members {
 
     /// Returns whether a change is safe in this state.
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
-        // The keepers and the excluded nodes.
+        // `holders` has the keepers and the excluded nodes. `n` and `k` are as in the module's
+        // text.
         let holders = piece_holders(setup);
         let k = Code::from_setup(setup).data;
         let keepers = holders.iter().filter(|node| !self.out.contains(node));
@@ -80,8 +84,9 @@ impl Members {
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
             Change::Damaged(_) => true,
-            // The leaving node need not have finished its own repairs. The remaining keepers know
-            // the same texts, because a quorum knows each finished version.
+            // The leaving node need not have finished its own repairs. Each finished version is
+            // known to a whole quorum, so another keeper knows the same text, and has repaired it.
+            // `Leave` handles the case of a single keeper.
             Change::Out(node) => {
                 holders.contains(&node)
                     && !self.out.contains(&node)
@@ -94,10 +99,10 @@ impl Members {
                 let undoes_last_change = self.gone == Some(node);
                 self.out.contains(&node) && (undoes_last_change || repairing.next().is_none())
             }
-            // A keeper that is left alone is the only node to know its new texts. Until it has
-            // repaired them for a returning node, they would vanish with it. So two keepers must
-            // remain. The exception is a cluster of two nodes, if the leaving node has finished its
-            // repairs too.
+            // Suppose that only n1 remains, and stores a new text. No other node knows that text.
+            // If n2 then returns, and n1 leaves before it has repaired, the text is gone. So two
+            // keepers must remain. A cluster of two nodes may shrink to one, but only if the
+            // leaving node has finished its own repairs too.
             Change::Leave(node) => {
                 let do_two_remain = n > 2;
                 let is_repaired_pair = holders.len() == 2 && self.has_repaired(node);

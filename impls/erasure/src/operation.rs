@@ -1,17 +1,26 @@
-//! A read, a write or a repair, step by step, on the node that executes it.
+//! The progress of one read, write or repair, on the node that coordinates it.
 //!
-//! The protocol is Coded Atomic Storage (Cadambe et al. 2014). Each value, or *text*, is split into
-//! coded *pieces*, one for each node that stores data (a *keeper*). A `Tag` names a version of a
-//! text. A version is *finished* once enough nodes have a piece of it.
+//! The protocol is Coded Atomic Storage (Cadambe et al. 2014), which resembles ABD with erasure
+//! codes. Each value, or *text*, is split into coded *pieces*, one for each node that stores data.
+//! Any `code.data` pieces restore the text, and any two quorums have that many nodes in common.
 //!
-//! | step | write | read | repair |
-//! |---|---|---|---|
-//! | 1 | ask for the newest version | as a write does | as a write does |
-//! | 2 | store the pieces of the next version | fetch pieces | fetch pieces |
-//! | 3 | report that enough nodes have a piece | | store the pieces of that version |
-//! | 4 | | | report that enough nodes have a piece |
+//! A `Tag` names a version of a text. A version is *finished* (the paper's "finalized") once a
+//! quorum has stored its pieces. Reads see only finished versions, so they can find enough pieces.
 //!
-//! A step ends once a quorum has answered. A read also needs enough pieces.
+//! In each phase, the coordinator sends a `Question` to the nodes, and waits for the `Answer`s of a
+//! quorum:
+//!
+//! | operation | phases |
+//! |---|---|
+//! | write | `Newest`, `Store` the next version, `Finish` |
+//! | read | `Newest`, `Fetch` |
+//! | repair | `Newest`, `Fetch`, `Store` the same version again, `Finish` |
+//!
+//! A repair replaces pieces that nodes have lost or missed. The code treats it as a read without a
+//! client's request.
+//!
+//! The caller sends `questions`, passes each answer to `record_answer`, and asks `next_phase`
+//! whether the phase is over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,18 +38,21 @@ pub enum Question {
     Newest,
     /// Store this piece of a version.
     Store(Tag, Piece),
-    /// Enough nodes have a piece of this version.
+    /// Mark this version as finished.
     Finish(Tag),
-    /// Enough nodes have a piece of this version; return your piece of it.
+    /// Mark this version as finished, and return your piece of it. The mark does the job of ABD's
+    /// write-back: no later read can return an older version.
     Fetch(Tag),
-    /// A page of keys, each with the sender's finished version of its text, if any. This is a
-    /// heartbeat, and gets no response.
+    /// A heartbeat, which gets no answer. It lists some keys with the sender's newest finished
+    /// version of each, so that the receiver learns of writes that it has missed.
     Versions(Vec<(u64, Tag)>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Answer {
+    /// The node's newest finished version, or the default tag if it has none.
     Newest(Tag),
+    /// The acknowledgement of `Store` or `Finish`.
     Done,
     /// The piece, if the node has one.
     Piece(Option<Piece>),
@@ -66,16 +78,18 @@ pub struct Operation {
     pub(super) request: Option<RequestId>,
     pub(super) key: u64,
     call: TextCall,
+    /// The current phase.
     step: Phase,
-    /// The nodes that have answered in this step.
+    /// The nodes that have answered in this phase.
     pub(super) heard: BTreeSet<NodeId>,
-    /// True if a node no longer had its piece, because a newer version has replaced it.
+    /// True if a `Fetch` came too late: a node has deleted its piece for a newer version.
     is_late: bool,
 }
 
 pub(super) enum NextPhase {
+    /// The operation continues, in a new phase.
     Step(Operation),
-    /// The operation is complete, with the text that it read.
+    /// The operation is complete. Only a read that found a text has `Some`.
     Done(Option<String>),
 }
 
@@ -99,6 +113,7 @@ impl Operation {
         }
     }
 
+    /// Returns this operation at the start of another phase, without any answers.
     fn enter(&self, step: Phase) -> NextPhase {
         NextPhase::Step(Operation {
             step,
@@ -106,9 +121,9 @@ impl Operation {
         })
     }
 
-    /// Restarts the operation without the responses so far, after the set of keepers has changed. A
-    /// version that was begun stays the same, since some nodes may have it. Its pieces are stored
-    /// again, because a node that has just become a keeper needs its own.
+    /// Restarts the operation without the answers so far, after the set of nodes that store pieces
+    /// has changed. A version that was begun stays the same, since some nodes may have it. Its
+    /// pieces are stored again, because a node that has just joined the set needs its own.
     pub(super) fn restart(self) -> Self {
         let step = match self.step {
             Phase::Newest(_) | Phase::Fetch(..) => Phase::Newest(Tag::default()),
@@ -120,7 +135,7 @@ impl Operation {
         }
     }
 
-    /// Returns a function that gives the question for each node in this step.
+    /// Returns a function that gives the question for each node in this phase.
     pub(super) fn questions<'a>(&self, setup: &'a Setup) -> impl Fn(NodeId) -> Question + use<'a> {
         let pieces = match &self.step {
             Phase::Store(_, text) => Code::from_setup(setup).split(text),
@@ -149,9 +164,11 @@ impl Operation {
         }
     }
 
-    /// Returns the next step, once it is known. A write names its new version by `writer` and
-    /// `round`. The round identifies the writer's current question, so concurrent writes of one
-    /// node get different versions.
+    /// Returns the next phase or the result, or `None` while the operation needs more answers.
+    ///
+    /// A write puts `writer` and `round` into the tag of its new version. `writer` is this node,
+    /// and `round` is its unique id for the current phase. So two concurrent writes get different
+    /// tags, even if they have the same coordinator.
     pub(super) fn next_phase(
         &self,
         code: Code,

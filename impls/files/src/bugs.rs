@@ -10,10 +10,11 @@ use tribunal_own::{Bug, Fix, LEFT_BEHIND, Protocol};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
-/// A real bug of an earlier release, which can be turned on again. The number selects a bit in a
-/// set of such bugs. That set is shared with `Erasure`, which uses 10, 11, 13 and 14.
+/// A real bug of an earlier release, which can be turned on again. The number of a `LaterBug` must
+/// be unique within its protocol. The file system embeds `Erasure`, which uses 10, 11, 13 and 14.
 pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
+/// The bug that turns off the precautions for a node that may have lost its data folder.
 pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
 
 /// The bug of an unlimited queue, which the file system shares with its store of chunks.

@@ -1,10 +1,11 @@
 //! The acceptor: promises and accepted values (§2.2 of Lamport's "Paxos Made Simple", cited as
 //! PMS).
 //!
-//! P1a: a value is accepted unless a higher ballot was promised; lower ballots were refused before
-//! they get here. Promises and accepted values are durable before the acceptor reports them (PMS
-//! §2.5): otherwise, it could forget and break a promise. So they are sent with `Gate::Durable`,
-//! which holds a message back until the node's earlier writes are on disk.
+//! P1a: a value is accepted unless a higher ballot was promised. `on_message` refuses lower
+//! ballots, so the handlers here never see one. `follow` raises the promise. Promises and accepted
+//! values are durable before the acceptor reports them (PMS §2.5): otherwise, it could forget and
+//! break a promise. So they are sent with `Gate::Durable`, which holds a message back until the
+//! node's earlier writes are on disk.
 //!
 //! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on.
 
@@ -111,7 +112,7 @@ impl Paxos {
         self.learn(ballot, leader_decided, step);
         let end = first + commands.len() as u64;
         // A lagging node asks the leader for missing decisions with a `Fetch`. The leader replies
-        // with an ordinary `Accept`, whose slots are all decided.
+        // with an ordinary `Accept`, whose slots are all decided. `end` is the slot after the last.
         let is_reply_to_fetch = end <= leader_decided + 1;
         let has_progressed = before < self.decided;
         let is_still_behind = self.decided < leader_decided;
@@ -148,8 +149,9 @@ impl Paxos {
         }
     }
 
-    /// Accepts values, and saves them in one record, so that a crash keeps all or none. Within a
-    /// ballot, repeated values are equal (PMS §2.2, P2).
+    /// Accepts values, and saves them in one record, so that a crash keeps all or none. A slot that
+    /// was accepted in this ballot need not be saved again, because a ballot has only one value for
+    /// it (PMS §2.2, P2).
     pub(super) fn accept(
         &mut self,
         ballot: Ballot,

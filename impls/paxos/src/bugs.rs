@@ -2,25 +2,40 @@
 //! bug is a single condition in the protocol's code, which tests its variant of [`Wrong`], or its
 //! [`LaterBug`].
 //!
-//! An entry that begins with a bare name has no variant. Either it is a `LaterBug`, which was added
-//! after `Wrong` was released, or it is a known mistake that is not implemented here and says "not
-//! shown".
+//! The macro below generates both `Wrong` and the catalogue `BUGS`. There are three kinds of entry:
 //!
-//! `hosts` lists the ways to find a bug. `STAGED` is a model whose disk writes take time, `RUN`
-//! uses real processes, and `SEEDS` the simulator. By default, any model finds a bug with
-//! `check_args`, and real processes find one with `run_args`.
+//! - `Variant = "name"` is an ordinary seeded bug.
+//! - `"name"` without a variant may be a `LaterBug`. A new variant would break users' matches on
+//!   `Wrong`, so the bugs that were added after its release are constants instead.
+//! - `"name"` whose `about` says "not shown" is a known mistake that is not implemented here.
+//!
+//! `property` is the property that the bug violates. `source` begins with `own:` if no publication
+//! describes the bug. `check_args` and `run_args` are the flags with which `tribunal check` and
+//! `tribunal run` find it.
+//!
+//! By default, any model finds a bug, and real processes do if it has `run_args`. `hosts` names the
+//! exceptions:
+//!
+//! | `hosts` | the bug shows only |
+//! |---|---|
+//! | `STAGED` | in a model whose disk writes take time |
+//! | `STAGED_AND_RUN` | in such a model, and in real processes |
+//! | `SEEDS` | in the simulator |
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, SEEDS, STAGED, STAGED_AND_RUN, wrong_versions,
 };
 use tribunal_machine::later_bugs::LaterBug;
 
+// Each number selects a bit in a set of bugs, so it must be unique within the protocol.
 pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-without-quorum");
 pub(crate) const FORGETS_LEASE: LaterBug = LaterBug::new(1, "lease-forgotten-in-new-ballot");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE, FORGETS_LEASE];
 
-// These restore the behaviour of earlier releases, so that the traces of those releases can still
-// be replayed. They are not seeded bugs, because a model has neither sizes nor delays.
+// `run --trace` records each node's steps, and a replay must take the same steps. These three
+// switches restore the behaviour of earlier releases, so that their traces can still be replayed.
+// That behaviour does harm only with large data or slow links. A model has neither, so the three
+// are not seeded bugs, and are not in the catalogue.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(2, "promise-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(3, "large-store-compacted-at-once");
 pub(crate) const FETCHES_BLINDLY: LaterBug = LaterBug::new(4, "heartbeat-repeats-long-fetch");

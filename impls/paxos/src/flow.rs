@@ -3,16 +3,18 @@
 //!
 //! **Long promises.** After a restart, all slots since the last snapshot are undecided, which may
 //! be millions. So a promise comes in *pages*, and the candidate asks for each page with another
-//! `Prepare` of the same ballot. The acceptor's values cannot change between two pages. Having
-//! promised this ballot, it can accept only values of a higher one, and would then refuse the next
-//! `Prepare`. The new leader proposes the reported values again, a page at a time.
+//! `Prepare` of the same ballot. The pages fit together, because the acceptor's values
+//! cannot change between them. It refuses lower ballots, and this candidate proposes nothing yet.
+//! If it accepts a value of a higher ballot, it refuses the next `Prepare`. The new leader proposes
+//! the reported values again, a page at a time.
 //!
 //! **Fetches.** A lagging node asks for missing decisions with a `Fetch`, and repeats that at the
 //! leader's heartbeats. It waits longer if it expects a long reply.
 //!
 //! The constants are those of a server, and no search has messages that large. So `limits()` can
-//! lower them for a search. `weight` lowers the size of a full message. `partial_weight` lowers a
-//! threshold to half of that, so that a message can still exceed it.
+//! lower them for a search. Its `weight` caps the size of a full message, for example at 8. Its
+//! `partial_weight` then caps a threshold such as `SLOW_PAGE_WEIGHT` at 4, so that some messages
+//! are above the threshold and some below.
 //!
 //! The flags `UNBOUNDED` and `FETCHES_BLINDLY` turn pages and waiting off, to replay recordings of
 //! earlier releases.
@@ -87,9 +89,9 @@ impl Config {
 }
 
 impl Paxos {
-    /// Sets how long to wait for the reply to the next fetch, which is expected to have this
-    /// weight, like the last reply. Asking again at each heartbeat would fill a slow link with
-    /// copies.
+    /// Sets how many heartbeats to wait before a fetch is repeated. `weight` is that of the last
+    /// reply, and the next is expected to be as long. Asking again at each heartbeat would fill a
+    /// slow link with copies.
     pub(super) fn expect_answer_like(&mut self, weight: u64, config: &Config) {
         if !config.has_bug(FETCHES_BLINDLY) {
             let limits = config.limits();

@@ -15,24 +15,37 @@
 //!   follower            hears ├──────── is bound ─────────────────────┤
 //! ```
 //!
-//! A node that was cut off can return with a higher ballot, and refuse the leader's messages. That
-//! node cannot lead, because the other nodes are bound. The leader need not give up: it raises its
-//! own ballot, which the other nodes promise ("Paxos Made Live", §5.2). More refusals may arrive
-//! before it has new grants. So it *carries* the end of its lease into the new ballot, and stays
-//! until then.
+//! The leader asks for new grants with each heartbeat. Only `holds_lease` lets it answer a read
+//! without a slot. Three situations need more rules.
 //!
-//! The single grants are not carried. Once the lease has ended, their nodes may follow another
-//! leader. An old grant must therefore never add up with new ones to a lease.
+//! # A higher ballot
+//!
+//! A node that was cut off can return with a higher ballot, and refuse the leader's messages. That
+//! node cannot lead, because the other nodes are bound. So the leader need not give up. It raises
+//! its own ballot, which the other nodes promise ("Paxos Made Live", §5.2). The new ballot has no
+//! grants yet, and more refusals may arrive before it does. So the leader *carries* the end of its
+//! lease into the new ballot, and until then answers each refusal with a higher ballot.
+//!
+//! The leader carries only that end, and not the grants. One grant can outlast the lease. But once
+//! the lease has ended, another node may lead, and the node that gave the grant may follow it. An
+//! old grant must therefore never be counted together with new ones.
+//!
+//! # A leader without a quorum
 //!
 //! With four nodes and quorums of three, two bound nodes meet every quorum. So they can block every
 //! other leader, although they cannot decide anything themselves. A leader that has not heard from
-//! a quorum therefore lets its lease run out.
+//! a quorum therefore asks for no more grants, and lets its lease run out.
 //!
-//! Only the length of the longest grant is on disk. A restarted node behaves as if it had just
-//! given a grant of this length.
+//! # A restart
 //!
-//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. The second
-//! is for bugs that were added after the enum `Wrong` was released.
+//! A node does not write each grant to disk, but only the length of the longest one. After a
+//! restart, it behaves as if it had just given a grant of this length to the leader whose ballot it
+//! promised last.
+//!
+//! # Seeded bugs
+//!
+//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. They differ
+//! only in how they name it: the released enum `Wrong` lacks the newer bugs.
 
 use std::hash::{Hash, Hasher};
 
@@ -49,8 +62,12 @@ pub const DRIFT: u64 = 1;
 /// The bound on the rate of drift: one clock may gain one unit on another in this many units.
 const UNITS_PER_UNIT_GAINED: u64 = 100;
 
-/// The time by which a leader ends a lease of this length early. A clock that was ahead by
-/// [`DRIFT`] at the request of the lease may be behind by as much at its end.
+/// The time by which a leader ends a lease of this length early, to allow for a follower whose
+/// clock runs faster.
+///
+/// The first term is for a fixed error: a clock that was ahead by [`DRIFT`] at the request of the
+/// lease may be behind by as much at its end. The second is for clocks with different rates, whose
+/// difference grows with the length.
 pub const fn margin(length: u64) -> u64 {
     2 * DRIFT + length / UNITS_PER_UNIT_GAINED
 }
@@ -71,9 +88,11 @@ impl Lease {
     }
 }
 
-/// Returns the time by which any lease that a restarted node granted before its crash has ended.
-/// This is the length of the longest such lease from now, even if the setting is shorter. A node
-/// without promises has granted no lease.
+/// Returns the time until which a restarted node is bound, by its own clock.
+///
+/// The node may have given a grant just before its crash, so the longest possible grant begins
+/// again. The length on disk counts even if the setting has been shortened since. A node that has
+/// promised no ballot has given no grant.
 pub(super) fn expiry_after_restart(context: Context<'_, Paxos>, durable: &Durable) -> Clock {
     let config = context.config;
     let configured = config.lease.unwrap_or(0);
@@ -120,6 +139,7 @@ impl Paxos {
         step.clock < self.granted && node != self.promised.node
     }
 
+    /// Gives a grant: binds this node for the requested length, unless it is bound for longer.
     pub(super) fn grant_lease(&mut self, lease: Lease, step: &mut Step<'_>) {
         // Persist only a new maximum length: a restart needs nothing else.
         if lease.length > self.lease_longest.0 {
@@ -151,8 +171,8 @@ impl Paxos {
         Some(lease)
     }
 
-    /// Returns whether no other node can lead, because of a lease of this ballot or of an earlier
-    /// one.
+    /// Returns whether no other node can lead, because of a lease of this ballot or a carried one.
+    /// While that is so, this node does not give up at a refusal, or for lack of a quorum.
     pub(super) fn excludes_rivals(&self, config: &Config, clock: Clock) -> bool {
         clock.0 < self.carried_lease.0 || self.holds_lease(config, clock)
     }
@@ -182,7 +202,8 @@ impl Paxos {
             .max()
     }
 
-    /// Returns whether this node leads and, by its own clock, no other node can.
+    /// Returns whether this node leads and, by its own clock, the grants of its current ballot keep
+    /// every other node from leading.
     pub fn holds_lease(&self, config: &Config, clock: Clock) -> bool {
         let (Role::Leader(leadership), Some(length)) = (&self.role, config.lease) else {
             return false;
@@ -193,6 +214,7 @@ impl Paxos {
         if config.breaks(Wrong::LeaseIgnoresDrift) {
             margin = 0;
         }
+        // `until` is the end of a node's grant, by the leader's clock.
         let is_bound = |until: u64| {
             let is_running = clock.0 + margin < until;
             is_running || (config.breaks(Wrong::LeaseCheckedByTimerOnly) && until > 0)

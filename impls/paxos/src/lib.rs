@@ -8,7 +8,9 @@
 //! numbers in memory, and the members cannot change.
 //!
 //! Every node is proposer, acceptor and learner. A *step* handles one input. Every step requests at
-//! most one *persist* (a write to disk), before all other outputs.
+//! most one *persist* (a write to disk), before all other outputs. The *host*, which is the model
+//! checker or a server's runtime, carries the outputs out. It reports later, with another input,
+//! that a persist is durable.
 //!
 //! ```text
 //!               no leader            quorum of promises
@@ -168,9 +170,9 @@ pub struct Config {
     /// The maximum number of *parts* of a snapshot in a message. A part is one key with its value,
     /// or one client session.
     ///
-    /// This also limits the values in one message of a promise, to its square, but at most
-    /// `batch_max`. The square matters only for the tiny values of a search, which then splits
-    /// promises as well as snapshots.
+    /// A promise reports accepted values, and may need several messages too. Each has at most
+    /// `chunk_max` squared values, and at most `batch_max`. On a server, `batch_max` is the lower
+    /// limit. A search has a tiny `chunk_max`, and so splits promises as well as snapshots.
     pub chunk_max: usize,
     /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,
@@ -309,10 +311,12 @@ pub struct Paxos {
     /// The ballot that the node has promised. While the node prepares or leads, this is its own
     /// ballot.
     promised: Ballot,
-    /// The highest round that other nodes have promised, if it is above this node's; 0 otherwise.
+    /// The highest round in a refusal from another node, which this node's next ballot must exceed.
+    /// Reset to 0 once this node follows a ballot that is at least as high.
     seen_round: u64,
     log: Log,
     snapshot: Arc<Snapshot>,
+    /// Takes the next snapshot, a few keys at a time.
     compactor: Compactor<Slot>,
     /// The snapshot that this node is receiving.
     arriving: Option<Arriving>,
@@ -327,13 +331,15 @@ pub struct Paxos {
     fetching: HashedIfSet<Map<NodeId, Slot>>,
     /// The snapshots that other nodes are fetching, each kept as it was when the fetch began.
     lent: Map<NodeId, Arc<Snapshot>>,
-    /// The persists that are not yet durable, oldest first.
+    /// The persists that are not yet durable, oldest first. The node counts its own promise or
+    /// acceptance towards a quorum only once that has left this list.
     outstanding: Vec<PendingPersist>,
     /// All slots up to this one are decided, and applied to `store`.
     decided: Slot,
     store: Store,
     leader: Option<NodeId>,
-    /// The end of the lease that this node has granted, by its own clock.
+    /// The end of the lease that this node has granted, by its own clock. Until then, it promises
+    /// no ballot of another node than the lease's holder.
     granted: Clock,
     /// The length of the longest lease that this node may have granted.
     lease_longest: MaxLease,
@@ -600,6 +606,7 @@ impl Machine for Paxos {
         self.finish(step, outputs);
     }
 
+    /// Drops the `count` oldest persists from the list, because they are durable.
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }

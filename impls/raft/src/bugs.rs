@@ -1,6 +1,13 @@
-//! The catalogue of Raft's seeded bugs. Each bug is a single condition in the protocol's code,
-//! which `--bug NAME` turns on. Its entry here says which mistake it makes, where that mistake was
-//! published, which property it breaks, and with which arguments `check` or `run` finds it.
+//! The catalogue of Raft's seeded bugs. Each is a single condition in the protocol's code, which
+//! `--bug NAME` turns on. The catalogue also lists known mistakes that are not seeded, and says why
+//! they are "not shown". An entry has these fields:
+//!
+//! | field | says |
+//! |---|---|
+//! | `about` | which mistake it makes |
+//! | `source` | where that mistake was published; or `own:` and the reason to include it |
+//! | `property` | which property it breaks, if any |
+//! | `check_args`, `run_args` | with which arguments `check` or `run` finds it; constants such as `LEADER_PAUSED` are arguments that several bugs share |
 //!
 //! The macro `wrong_versions!` turns the entries into lists, and into the enum [`Wrong`]. An entry
 //! has one of these forms:
@@ -48,9 +55,9 @@ pub(crate) const LATER_BUGS: &[LaterBug] = &[
     KEEPS_REFUSED_ADDRESS,
 ];
 
-// These bits restore the behaviour of earlier releases. A server can record its inputs and outputs
-// in a trace, and the replay of an old trace must follow the rules of its release. They are not
-// seeded bugs, because they only cost time or memory.
+// These further bits are not seeded bugs. Each restores a behaviour of an earlier release, which
+// only cost time or memory. A server can record its inputs and outputs in a trace, and the replay
+// of an old trace gets the same outputs only if it follows the rules of that release.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
 pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
@@ -511,8 +518,8 @@ wrong_versions! {
                 --fault-interval 1700ms,partition:4s,transfer:600ms \
                 --fault-lasts 900ms,partition:3500ms,transfer:400ms --concurrency 30 --rate 1000",
         }
-        // This bug breaks no property of the searches: once all nodes are up, everything is
-        // committed.
+        // No search finds this bug, because everything is committed once all nodes are up. A run
+        // finds it, by expecting progress while one node is paused.
         WaitsForAll = "waits-for-all" {
             about: "the leader commits an entry only when every member has it, so a single missing node stops all commits",
             source: "own: in the paper (§2), a minority of slow servers does not slow down the others",

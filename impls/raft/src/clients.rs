@@ -13,19 +13,20 @@ use tribunal_machine::object::Answer;
 
 impl Raft {
     pub(super) fn on_request(&mut self, id: RequestId, request: Request, step: &mut Step<'_>) {
-        // The order of the arms matters: an arm with `_` refuses all the requests below it. So a
-        // leader that is transferring its leadership still serves reads.
+        // The order of the arms matters. Each arm with `_ if` refuses the kinds of request below
+        // it, and not those above. So a leader that is transferring its leadership still serves
+        // reads.
         match request {
-            // An operator's request deletes all committed entries. The snapshot has only Raft's own
-            // store of numbers.
+            // An operator's request replaces all committed entries with a snapshot, and keeps none
+            // of them. The snapshot has only Raft's own key-value store.
             Request::Compact => {
                 let (keep, other_parts) = (0, Vec::new());
                 self.on_compact(id, keep, other_parts, step);
             }
             // Another protocol can use Raft to replicate an object of its own. Raft cannot see that
-            // object, so the protocol itself asks for each routine compaction, and supplies the
-            // object's state in small pieces, the `parts`. As in the routine compaction of a large
-            // store, the log keeps the entries that slow followers still need.
+            // object, so the protocol decides when to compact, and supplies the object's state in
+            // small pieces, the `parts`. The last `keep` entries stay in the log, or more if slow
+            // followers still need them.
             Request::CompactInto { parts, keep } => {
                 let keep = keep.max(self.needed_by_followers(self.commit, &parts, step.config));
                 self.on_compact(id, keep, parts, step);

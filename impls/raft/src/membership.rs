@@ -11,7 +11,23 @@
 //! A change is refused if a majority of the new voters does not answer: it could never be
 //! committed, nor undone. etcd calls this its strict reconfiguration check.
 //!
-//! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
+//! A leader that removes itself leads until this is committed, but does not count towards a
+//! majority (diss. §4.2.2).
+//!
+//! A log can hold several memberships. Say that entries 2 and 5 have one, and the commit index is
+//! 4:
+//!
+//! | method of `Raft` | entry | is used to |
+//! |---|---|---|
+//! | `membership`, `in_force` | 5 | count votes and replicas |
+//! | `committed_membership` | 2 | report the members |
+//! | `outgoing_membership` | 2 | let a node that entry 5 removes still start elections |
+//!
+//! A request for a change enters at `on_reconfigure` or `on_addition`, and `next_membership`
+//! accepts or refuses it. The leader calls `add_followers` when it appends the change, and
+//! `drop_removed` when it commits it.
+//!
+//! `config.breaks` and `config.has_bug` are true only if that deliberate bug is turned on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -97,9 +113,11 @@ impl Membership {
     }
 }
 
-/// The memberships in a log, by the indices of their entries, from the last committed one on. The
-/// first membership has index 0. The model checker copies a node at nearly every step. The copies
-/// share the memberships, because these seldom change.
+/// The memberships in a log, by the indices of their entries, from the last committed one on. A
+/// cluster's initial membership has no entry, and gets index 0.
+///
+/// The model checker copies a node at nearly every step. Memberships seldom change, so the copies
+/// share them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Memberships(Arc<Map<u64, Membership>>);
 
@@ -115,6 +133,7 @@ impl Memberships {
         }
     }
 
+    /// Forgets the memberships of the entries from `index` on, which the log has dropped.
     pub(super) fn truncate_from(&mut self, index: u64) {
         self.retain(|at| at < index);
     }
@@ -149,13 +168,14 @@ impl PeerProgress {
     /// Counts one more heartbeat without a reply.
     pub(super) fn count_silence(&mut self, config: &Config) {
         if !config.has_bug(IGNORES_SILENCE) {
-            // The count is wrapped in `HashedIfSet`, which keeps the hashes in old traces valid.
+            // `.0` is the count. Its wrapper, `HashedIfSet`, only affects the node's hash.
             self.silence.0 = silence_max(config).min(self.silence.0 + 1);
         }
     }
 
-    /// Returns whether the follower counts as down. A new leader has counted no heartbeats yet, so
-    /// a follower also counts as down until it has acknowledged some of the log.
+    /// Returns whether the follower counts as down: it has missed `silence_max` heartbeats, or has
+    /// acknowledged nothing to this leader yet. Without the second case, a new leader would take
+    /// every follower for alive, because it has counted no missed heartbeats.
     fn is_silent(&self, config: &Config) -> bool {
         let is_unheard = self.matched == 0 && !config.has_bug(IGNORES_SILENCE);
         is_unheard || self.silence.0 == silence_max(config)
@@ -184,13 +204,17 @@ impl Raft {
         self.memberships.up_to(self.commit).1
     }
 
-    /// The membership before the latest one, until the latest is known to be committed. This need
-    /// not be the committed one: after a restart, the commit index may be several changes behind.
+    /// The membership before the latest change, or the latest membership once that change is known
+    /// to be committed.
+    ///
+    /// This can be newer than `committed_membership`: after a restart, the commit index may be
+    /// several changes behind.
     pub(super) fn outgoing_membership(&self) -> &Membership {
         let before_latest = self.memberships.latest().0.saturating_sub(1);
         self.memberships.up_to(before_latest.max(self.commit)).1
     }
 
+    /// The committed members, as the node reports them.
     pub(super) fn members(&self) -> Members {
         let Membership { voters, learners } = self.committed_membership().clone();
         Members {
@@ -202,8 +226,6 @@ impl Raft {
 
     /// The membership by which the protocol counts votes and replicas: the latest in the log,
     /// committed or not (diss. §4.1). It differs from `membership` only with a seeded bug.
-    ///
-    /// `breaks` tests for a seeded bug of `Wrong`, and `has_bug` for one that was added later.
     pub(super) fn in_force(&self, config: &Config) -> &Membership {
         let mut membership = self.membership();
         if config.breaks(Wrong::ConfigEffectiveOnApply) {
@@ -226,6 +248,7 @@ impl Raft {
         membership.is_majority(others.into_iter().chain([config.id]))
     }
 
+    /// Appends the membership after `change` to the log, or refuses the client's request.
     pub(super) fn on_reconfigure(&mut self, id: RequestId, change: Change, step: &mut Step<'_>) {
         match self.next_membership(change, step.config) {
             Ok(next) => self.propose(Command::Configure(next), Some(id), step),
@@ -236,7 +259,8 @@ impl Raft {
     /// Adds a learner. Its address goes into the log first, in an entry with the new *roster*: the
     /// addresses of all added nodes.
     pub(super) fn on_addition(&mut self, id: RequestId, addition: Addition, step: &mut Step<'_>) {
-        // The address of a refused change may be a typing error, and would replace that of a member.
+        // Log the address only if the change will be accepted. Say that an operator names an
+        // existing member by mistake. The new roster would overwrite that member's address.
         let (change, config) = (Change::AddLearner(addition.node), step.config);
         if self.next_membership(change, config).is_ok() || config.has_bug(KEEPS_REFUSED_ADDRESS) {
             self.propose(self.roster_with(addition, config), None, step);
@@ -244,8 +268,9 @@ impl Raft {
         self.on_reconfigure(id, change, step);
     }
 
-    /// Returns whether the node knows the members at its commit index. A joining node knows none
-    /// before the first membership in the log, and must not put that gap into a snapshot.
+    /// Returns whether the node knows the members at its commit index. A joining node has an empty
+    /// membership until one from its log is committed. The node must take no snapshot before then,
+    /// because the snapshot would record a cluster without members.
     pub(super) fn knows_members(&self, config: &Config) -> bool {
         !self.committed_membership().voters.is_empty() || config.has_bug(COMPACTS_WITHOUT_MEMBERS)
     }
@@ -287,8 +312,7 @@ impl Raft {
     }
 
     /// Starts to track the members that are not yet followers. The leader first assumes that their
-    /// logs end where its own does (§5.3). Removed nodes receive the log until the change is
-    /// committed.
+    /// logs end where its own does (§5.3 of the Raft paper).
     pub(super) fn add_followers(&mut self, config: &Config) {
         let progress = PeerProgress {
             next: self.log.last_index() + 1,
@@ -304,9 +328,10 @@ impl Raft {
         }
     }
 
-    /// Stops tracking the nodes that are in neither the committed membership nor a later one, and
-    /// sends them a last append. Otherwise, they would not learn of their removal, and would start
-    /// elections.
+    /// Stops tracking the nodes whose removal is committed. They have received the log until now.
+    ///
+    /// Each gets a last append, with the new commit index. Otherwise it would not learn that its
+    /// removal is committed, and would start elections.
     pub(super) fn drop_removed(&mut self, step: &mut Step<'_>) {
         let known = self.memberships.0.values();
         let members: BTreeSet<NodeId> = known.flat_map(Membership::members).collect();

@@ -26,7 +26,13 @@
 //! A snapshot contains only committed entries. So at the follower, it replaces only entries that
 //! are missing or were never committed.
 //!
+//! A snapshot also carries the *roster*: the addresses of the nodes that were added to the cluster.
+//! The `round` in messages numbers the leader's checks that it still leads, on which its reads
+//! wait.
+//!
 //! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on.
+//! `COMPACTS_AT_ONCE` is no real bug: it restores the compaction of earlier releases, so that their
+//! recorded traces can be replayed.
 
 use std::sync::Arc;
 
@@ -181,9 +187,10 @@ impl Raft {
             return;
         }
 
-        // A recipe is resolved by correct code, which knows nothing of seeded bugs. The snapshot on
-        // disk would lack a bug's mistake, and differ from the one in memory. So a node with a bug
-        // compacts in one step. `COMPACTS_AT_ONCE` restores that rule of earlier releases too.
+        // A gradual compaction writes only a recipe, from which `Machine::apply` builds the
+        // snapshot on disk. That code knows nothing of seeded bugs. So its snapshot would lack a
+        // bug's mistake, and differ from the one in memory. A node with a bug therefore compacts in
+        // one step.
         let may_be_gradual = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
         if may_be_gradual && compaction::is_large_within(&self.store, config.limits()) {
             self.compact_gradually(compact_after, step);

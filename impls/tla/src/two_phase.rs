@@ -1,5 +1,10 @@
-//! `TwoPhase`: a transaction manager collects the answers of resource managers, and decides.
-//! Messages are a set that never shrinks, so each may arrive late, repeatedly or never.
+//! `tribunal check tla-two-phase`: Lamport's TLA+ module `TwoPhase`, action by action. A
+//! transaction manager collects the answers of resource managers, and decides.
+//!
+//! The module's variable `msgs` is a set that never shrinks, so each message may arrive late,
+//! repeatedly or never. `State` does not store that set, because its content follows from the other
+//! fields: a `Prepared` from each resource manager that has `said_prepared`, and a `Commit` or an
+//! `Abort` once the transaction manager has `decided`.
 
 use std::hash::{Hash, Hasher};
 
@@ -92,6 +97,7 @@ impl PlainModel for TwoPhase {
         TwoPhase {
             resource_managers: bounds.nodes,
             is_symmetric: bounds.setting(Self::settings(), SYMMETRY) == 1,
+            // The model has only this one seeded bug.
             commits_early: bug.is_some(),
         }
     }

@@ -1,23 +1,37 @@
-//! The seeded bugs of two-phase commit: the rule that each breaks, its source, and how to find it.
-//! Each bug is a single guarded expression in the protocol's code, which tests its variant of
-//! [`Wrong`].
+//! The seeded bugs of two-phase commit, which `--bug NAME` turns on. This file only lists them. The
+//! macro also declares the enum [`Wrong`], with a variant for each bug. The bug itself is a single
+//! expression in the protocol's code, which tests for that variant.
+//!
+//! | field | content |
+//! |---|---|
+//! | `about` | the mistake |
+//! | `source` | the place where it was published, or else `own:` and the rule that it breaks |
+//! | `property` | the property that it violates |
+//! | `check_args` | the arguments with which `tribunal check` finds it |
+//! | `run_args` | the arguments with which `tribunal run` finds it, if any are known |
+//! | `hosts` | `STAGED_AND_RUN` if a check finds it only when disk writes take time |
+//!
+//! An entry without a variant is a published bug that this implementation cannot have. Its `about`
+//! gives the reason after "not shown".
 //!
 //! BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO is Mohan, Lindsay & Obermarck 1986. AC1 to
-//! AC5 are the rules of atomic commitment (BHG §7.3): all decisions are the same; a decision is
-//! final; a commit requires a yes from all; if all vote yes and nothing fails, the decision is to
-//! commit; and all nodes decide once failures are repaired.
+//! AC5 are the rules of atomic commitment (BHG §7.3):
 //!
-//! `hosts` says where a bug can be found. `STAGED_AND_RUN` means in a check in which writes to disk
-//! take time, and in a run. An entry without a variant is a published bug that this implementation
-//! cannot have; its text gives the reason after "not shown".
+//! 1. All decisions are the same.
+//! 2. A decision is final.
+//! 3. A commit requires a yes from all.
+//! 4. If all vote yes and nothing fails, the decision is to commit.
+//! 5. All nodes decide once failures are repaired.
 
 use tribunal_machine::bugs::{STAGED_AND_RUN, wrong_versions};
 
 wrong_versions! {
-    /// The catalogue, by name. `run` finds some of these bugs only for a few seeds:
-    /// `unknown-means-abort-after-forgetting` for four of ten with
-    /// `--faults crash-at --crash-after send:decided`, `recovery-aborts-undecided-in-flight` for
-    /// five of ten with short pauses.
+    /// The catalogue, sorted by name.
+    ///
+    /// `run` finds two of the bugs without `run_args` only for some seeds. It finds
+    /// `unknown-means-abort-after-forgetting` for four seeds of ten, with
+    /// `--faults crash-at --crash-after send:decided`. It finds
+    /// `recovery-aborts-undecided-in-flight` for five of ten, with short pauses.
     pub const BUGS = [
         AckBeforeDecisionDurable = "ack-before-decision-durable" {
             about: "a participant acknowledges a commit before its own record of it is durable; after a restart it is in doubt, but the coordinator has forgotten the commit",

@@ -84,6 +84,7 @@ impl TwoPhase {
         if operations.is_empty() || operations.len() > step.config.operations_max {
             let most = step.config.operations_max;
             let why = format!("a transaction has 1 to {most} operations");
+            // `Never` tells the client that its transaction has had no effect, and will have none.
             return step.answer(id, Outcome::Never(why));
         }
 
@@ -270,6 +271,8 @@ impl TwoPhase {
             Some(CoordinatorState::Executing { id, operations, .. }) => {
                 (*id, participants(operations, step.config))
             }
+            // A reader releases its locks when it votes. So only the writers may still hold any,
+            // and the participants that have not voted.
             Some(CoordinatorState::Voting {
                 id,
                 writers,

@@ -1,17 +1,34 @@
-//! The participant: locks, execution, the vote and the decision.
+//! The participant of two-phase commit: a node that owns some of a transaction's keys. The
+//! coordinator sends it up to four requests:
 //!
-//! BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO is Mohan, Lindsay & Obermarck 1986.
+//! | handler | the participant | and replies | then waits under |
+//! |---|---|---|---|
+//! | `on_execute` | takes locks, and runs the operations | `Executed` or `Refused` | `Timer::Held` |
+//! | `on_prepare` | saves the writes as prepared | `Voted` | `Timer::Doubt` |
+//! | `on_decided` | applies and remembers a commit | `Acked` | `Timer::Remembered` |
+//! | `on_settled` | forgets the commit, which all writers have | | |
+//!
+//! When `Held` expires, the participant gives the transaction up. With `Doubt`, it asks for the
+//! decision, and with `Remembered`, it acknowledges again. `set_remote_timer` sets none of these if
+//! this node is also the coordinator.
+//!
+//! `step.config.breaks(Wrong::…)` is true only if that seeded bug is turned on. Comments describe
+//! the correct protocol, in which it is false. BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO
+//! is Mohan, Lindsay & Obermarck 1986.
+//!
+//! # Why the transactions are serializable
 //!
 //! An *execution* is a period in which a transaction holds its locks on this node. After a restart
 //! or a timeout, the locks are lost, and a duplicate request begins a new execution. The
 //! coordinator *counts* only the first execution that it hears of.
 //!
 //! Strict two-phase locking (BHG §3): a transaction takes no lock after it has released one, and
-//! its writes stay locked until the decision. The second round begins when all participants have
-//! executed the transaction, and each votes only for the execution that was counted. So a committed
-//! transaction holds all its locks when the coordinator asks for votes, and this moment determines
-//! its place in the order. Therefore, shared locks can be released with the vote, and a read-only
-//! participant needs no decision (MLO §3, the read-only optimization).
+//! its writes stay locked until the decision. The coordinator asks for votes only when all
+//! participants have executed the transaction, and each votes only for the execution that was
+//! counted. So a committed transaction holds all its locks when the coordinator asks for votes, and
+//! this moment determines its place in the serial order. Therefore, shared locks can be released
+//! with the vote, and a read-only participant needs no decision (MLO §3, the read-only
+//! optimization).
 
 use std::collections::BTreeSet;
 
@@ -44,6 +61,7 @@ pub enum ParticipantState {
 }
 
 impl TwoPhase {
+    /// Requests the locks for a transaction's operations, and executes it once it has them.
     pub(super) fn on_execute(
         &mut self,
         txn: TxnId,
@@ -67,8 +85,8 @@ impl TwoPhase {
 
         let waiting = ParticipantState::Waiting { operations };
         self.participations.insert(txn, waiting);
-        // Give up if the coordinator stays silent, unless it is this node. `Span::Election` is
-        // simply the runtime's long timeout.
+        // Give up if the coordinator stays silent. This protocol has no elections: `Span::Election`
+        // is the runtime's name for its long timeout.
         step.set_remote_timer(Timer::Held(txn), Span::Election);
         self.run_waiting(step);
     }
@@ -93,6 +111,8 @@ impl TwoPhase {
         }
     }
 
+    /// Runs the operations of a transaction that has just got its locks. Its writes are only noted,
+    /// and reach the store with the commit.
     fn execute(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let Some(ParticipantState::Waiting { operations }) = self.participations.get(&txn) else {
             return;
@@ -143,6 +163,7 @@ impl TwoPhase {
         step.send(txn.coordinator, Message::Refused { txn, reason });
     }
 
+    /// Forgets a transaction that is not prepared, and releases its locks.
     fn drop_execution(&mut self, txn: TxnId, step: &mut Step<'_>) {
         self.participations.remove(&txn);
         if !step.config.breaks(Wrong::LocksOutliveAbort) {
@@ -151,8 +172,9 @@ impl TwoPhase {
         step.outputs.cancel_timer(Timer::Held(txn));
     }
 
-    /// Aborts a transaction that is not prepared. A participant may do so at any time, because it
-    /// then no longer votes for this execution.
+    /// Aborts a transaction that is waiting or executed, and does nothing to a prepared one. Before
+    /// its vote, a participant may abort at any time. If it is asked to vote later, it no longer
+    /// has the counted execution, and so votes no.
     pub(super) fn give_up(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let state = self.participations.get(&txn);
         if !matches!(state, None | Some(ParticipantState::Prepared(_))) {
@@ -161,7 +183,8 @@ impl TwoPhase {
         }
     }
 
-    /// Votes on a transaction (MLO §2).
+    /// Votes on a transaction (MLO §2). `execution` is the one that the coordinator has counted,
+    /// and `writers` are all participants that have writes.
     pub(super) fn on_prepare(
         &mut self,
         txn: TxnId,
@@ -209,7 +232,8 @@ impl TwoPhase {
             return Vote::ReadOnly;
         }
 
-        // Even the only writer waits for the decision: its vote may be lost.
+        // Even the only writer must wait for the decision. Its vote may be lost, and the
+        // coordinator then aborts.
         let is_only_writer = prepared.writers.len() == 1;
         self.prepare(txn, prepared, step);
         if step.config.breaks(Wrong::LoneParticipantCommits) && is_only_writer {
@@ -218,6 +242,7 @@ impl TwoPhase {
         Vote::Yes
     }
 
+    /// Saves a transaction as prepared, and begins to wait for the decision.
     fn prepare(&mut self, txn: TxnId, prepared: Prepared, step: &mut Step<'_>) {
         step.outputs.cancel_timer(Timer::Held(txn));
         step.set_remote_timer(Timer::Doubt(txn), Span::Election);
@@ -275,10 +300,12 @@ impl TwoPhase {
 
     /// Handles a repeated decision, or an abort before this node's vote.
     fn on_decided_unprepared(&mut self, txn: TxnId, commit: bool, step: &mut Step<'_>) {
-        // Release any locks that the transaction still holds here: they no longer count.
+        // The transaction is decided, so any execution that is still here will never get a vote.
+        // Release its locks.
         self.give_up(txn, step);
 
-        // An acknowledgement says that the commit was applied here.
+        // An acknowledgement says that the commit was applied here, so it is repeated only for a
+        // remembered commit. If the commit is settled and forgotten, the coordinator needs none.
         let is_applied = self.remembered.contains(&txn);
         let acknowledges_unknown = step.config.breaks(Wrong::CommitOfUnknownAnswersOk)
             || step.config.breaks(Wrong::UnknownMeansAbortAfterForgetting);
@@ -309,7 +336,8 @@ impl TwoPhase {
         }
     }
 
-    /// Acknowledges the commit again. The coordinator answers if all participants know it.
+    /// Acknowledges a remembered commit again, in case `Settled` was lost. A coordinator that has
+    /// all acknowledgements replies by sending `Settled` again.
     pub(super) fn on_remembered_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if self.remembered.contains(&txn) {
             self.acknowledge(txn, step);

@@ -1,4 +1,6 @@
-//! Discovery: the epoch of a new leader (DSN §IV, phase 1).
+//! Discovery: after an election, the new leader chooses its epoch, and a quorum promises to follow
+//! no earlier one. This is phase 1 in §IV of the Zab paper (Junqueira, Reed & Serafini, DSN 2011),
+//! cited as DSN.
 //!
 //! ```text
 //!   follower                          leader
@@ -6,6 +8,17 @@
 //!      | <-------- NEWEPOCH(e) -------- |
 //!      | -- ACKEPOCH(current, last) --> |  a quorum: on to synchronization
 //! ```
+//!
+//! `accepted` is the latest epoch that the follower has promised (acceptedEpoch). `current` is the
+//! epoch of the last history that it took over (currentEpoch), and `last` is the last zxid in its
+//! own history. The leader is in the stage `Gathering` until it has chosen its epoch, and then in
+//! `Discovery` until a quorum has promised. It tracks each follower or observer as a `Learner`.
+//!
+//! A follower may give up and try the same leader again, over the same connection. So it numbers
+//! its *attempts*, and NEWEPOCH repeats the number of the FOLLOWERINFO that it answers.
+//!
+//! The caller passes each message to its `on_…` handler only in the right role: to a leader, or to
+//! a follower of the sender.
 //!
 //! Invariant: at most one leader per epoch gets past this phase, because a voter promises an epoch
 //! to only one node, and makes the promise durable before it sends it. Observers also make
@@ -46,6 +59,7 @@ impl Zab {
         self.choose_epoch_if_informed(step);
     }
 
+    /// Becomes a follower of the node that has won the election.
     pub(super) fn follow(&mut self, leader: NodeId, step: &mut Step<'_>) {
         let phase = FollowerPhase::Discovery;
         let following = Role::Following(FollowerState { leader, phase });
@@ -78,6 +92,8 @@ impl Zab {
         }
     }
 
+    /// Registers a node that wants to follow this leader, and tells it the epoch once that is
+    /// chosen.
     pub(super) fn on_follower_info(
         &mut self,
         from: NodeId,
@@ -177,6 +193,7 @@ impl Zab {
     }
 
     /// Counts a follower's promise, or sends the history to one that joins late (DSN §IV, phase 1).
+    /// `counts` is false if the follower promised this epoch to another node first.
     pub(super) fn on_ack_epoch(
         &mut self,
         from: NodeId,
@@ -217,6 +234,8 @@ impl Zab {
         self.synchronize_if_promised(step);
     }
 
+    /// Ends discovery once a quorum has promised the epoch. The leader is part of that quorum, so
+    /// its own promise must be durable too.
     pub(super) fn synchronize_if_promised(&mut self, step: &mut Step<'_>) {
         if let Role::Leading(leading) = &self.role
             && self.is_epoch_durable(step)
@@ -235,7 +254,8 @@ fn is_quorum_for_epoch<'a>(others: impl Iterator<Item = &'a NodeId>, config: &Co
     config.is_quorum_with(others)
 }
 
-/// A seeded bug: counts observers too. Two such quorums need not have a node in common.
+/// A seeded bug: counts observers too, but needs no more nodes than a majority of the voters. Two
+/// such quorums need not have a node in common. The 1 is the leader.
 fn is_quorum_counting_observers(others: usize, config: &Config) -> bool {
     others + 1 >= majority(config.voters.len())
 }

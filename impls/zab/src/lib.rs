@@ -40,6 +40,17 @@
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
 //!
+//! This file has the types of a node's state and of its disk, its recovery, and the dispatch of its
+//! inputs. It also connects the node to its election. The rules are in these modules:
+//!
+//! | module | holds |
+//! |---|---|
+//! | `election` | fast leader election, as a state machine of its own |
+//! | `discovery`, `synchronization`, `broadcast` | the paper's three phases |
+//! | `transfer` | the sending of a long history or a snapshot to a follower |
+//! | `clients`, `reads` | the requests of clients, and reads from a node's own copy |
+//! | `log`, `snapshot` | the history, and its compaction |
+//!
 //! # Why it is safe
 //!
 //! - A node promises an epoch only once, to a single node, and then ignores lower epochs. So an
@@ -53,7 +64,8 @@
 //!
 //! # Sessions
 //!
-//! A *session* is a connection between two nodes. Messages to a follower arrive in order until the
+//! A *session* is a connection between two nodes; a *client session* is something else, by which
+//! the store recognises a client's retries. Messages to a follower arrive in order until the
 //! session breaks. Then all messages in flight are lost, and both ends learn of the break: the
 //! follower looks for a leader, the leader forgets the follower, and they begin again with
 //! FOLLOWERINFO. A node can also stop following or leading without a break. The other nodes notice
@@ -108,8 +120,9 @@
 //!   `batch` and `chunk`).
 //! - Servers have `check-quorum` and `settle-late` on; with the latter, an election waits a moment
 //!   for a better vote. Most predefined searches have both off. A check also generates searches
-//!   that have both on, and that try each pair of settings and kinds of event. But the wait for a
-//!   better vote does not end in all of them. It ends in the search `failover` and in simulations.
+//!   that have both on, and that try each pair of settings and kinds of event. But the timer that
+//!   ends the wait for a better vote is not part of these pairs, because the searches would be too
+//!   large. The search `failover` and the simulations cover that timer.
 //! - In a search, a node that stops breaks its sessions. Only simulations have nodes that stay silent
 //!   forever. Without `check-quorum` a leader would wait for them, so such a simulation ends with all
 //!   nodes healed.
@@ -343,7 +356,9 @@ pub struct Durable {
 /// The state machine of one Zab node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Zab {
+    /// The latest promise (acceptedEpoch).
     accepted: Promise,
+    /// The epoch of the last history that the node has taken over (currentEpoch).
     current: Epoch,
     history: History,
     snapshot: Arc<Snapshot>,
@@ -432,7 +447,7 @@ struct LeaderState {
     promised: BTreeSet<NodeId>,
     /// The client requests that wait for their transactions to be committed.
     pending: Map<Zxid, RequestId>,
-    /// The followers that have sent a message since the last expiry of
+    /// The roll call: the followers that have sent a message since the last expiry of
     /// [`Timer::Quorum`].
     roll: ActivityTracker,
 }
@@ -455,10 +470,12 @@ enum LeaderPhase {
 struct FollowerInfo {
     /// The latest epoch that the follower has promised to any node.
     accepted: Epoch,
+    /// The number of this attempt to follow, within the session. NEWEPOCH repeats it.
     attempt: u32,
 }
 
-/// The progress of a follower or an observer, as the leader sees it.
+/// The progress of a *learner*, as the leader sees it. That is ZooKeeper's word for a follower or
+/// an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Learner {
     /// The learner has sent FOLLOWERINFO.
@@ -655,6 +672,7 @@ impl Zab {
             {
                 self.start_looking(step);
             }
+            // Any other message from a node that follows or leads changes no role here.
             _ if notice.standing != Standing::Looking => {}
             // The sender looks for a leader, so it has stopped following this node.
             Role::Leading(leading) => {
@@ -680,8 +698,10 @@ impl Zab {
             self.step_election(step, |election, _, effects| {
                 election.on_link_up(peer, effects);
             });
+            // If this node has chosen to follow the peer, it can now send its FOLLOWERINFO.
             return self.inform_leader(peer, step);
         }
+
         self.links.remove(&peer);
         match &mut self.role {
             Role::Looking(followers) => {
@@ -699,6 +719,8 @@ impl Zab {
         }
     }
 
+    /// Handles a long silence. A follower gives its leader up, and a node that is looking asks all
+    /// others for their votes again. A leader has cancelled this timer, and uses `Timer::Quorum`.
     fn on_election_timeout(&mut self, step: &mut Step<'_>) {
         match self.role {
             Role::Leading(_) => {}
@@ -743,6 +765,7 @@ impl LeaderState {
 /// The outputs of a step, before they are passed to the host.
 struct Step<'a> {
     config: &'a Config,
+    /// The records of the persist that the step is collecting.
     records: Vec<Record>,
     /// The effect of `records` on the epochs and the history.
     outstanding: PendingPersist,
@@ -919,10 +942,11 @@ impl Zab {
                 }
             }
             Role::Following(following) if following.leader == from => {
+                // Any message from the leader shows that it is alive.
                 step.outputs.set_timer(Timer::Election, Span::Election);
                 self.on_leader_message(from, message, step);
             }
-            // The follower should learn which node to follow instead.
+            // The sender wants to follow this node, which does not lead. Tell it who does.
             Role::Following(_) if matches!(message, Message::FollowerInfo { .. }) => {
                 self.send_standing(from, step);
             }

@@ -32,8 +32,8 @@ use tribunal_machine::snapshot;
 /// follow the rules of its release. This is not a seeded bug, because it only costs time.
 ///
 /// The type `LaterBug` stands for any such switch that was added after the public `Config` was
-/// released. That struct cannot get new fields, so the switch is a bit of `compact_keep`, here bit
-/// 1 of those that are set aside for this.
+/// released. A new field would break users' code, so each switch is one of the unused upper bits of
+/// `compact_keep`. The 1 selects this switch's bit.
 pub(super) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(1, "large-store-compacted-at-once");
 
 /// The state of the store after all transactions up to the snapshot's head.
@@ -80,9 +80,10 @@ impl Zab {
             return;
         };
 
-        // A recipe is resolved by correct code, which knows nothing of seeded bugs. The snapshot on
-        // disk would lack a bug's mistake, and differ from the one in memory. So a node with a bug
-        // compacts in one step.
+        // A gradual compaction writes only a recipe, from which `Machine::apply` builds the
+        // snapshot on disk. That code knows nothing of seeded bugs. So its snapshot would lack a
+        // bug's mistake, and differ from the one in memory. A node with a bug therefore compacts in
+        // one step.
         let may_be_gradual = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
         if may_be_gradual && compaction::is_large_within(&self.store, config.limits()) {
             return self.compact_gradually(compact_after, step);

@@ -9,22 +9,25 @@
 //!      | -- SNAP, DIFF, NEWLEADER ----------> |
 //! ```
 //!
-//! The papers send the history as one message. But a server's runtime breaks a session on which too
-//! much is waiting, and a leader must keep hearing from its quorum. Messages of a session arrive in
-//! order, so a PONG acknowledges a window, and makes room for the next. The leader cannot tell a
-//! late PONG for an earlier heartbeat from these, and then sends one window too many. That is
-//! harmless: the leader counts a follower only from its ACK-NEWLEADER on.
+//! The papers send the history as one message. That fails for a long history. A server's runtime
+//! breaks a connection on which too much data is waiting, and a leader steps down if it hears
+//! nothing from its quorum meanwhile.
 //!
-//! Proposals that are made during the transfer are part of a later window, because NEWLEADER comes
-//! only at the current end of the history.
+//! Messages on a connection arrive in order, so a PONG acknowledges a window, and makes room for
+//! the next. A late PONG for an earlier heartbeat looks the same, and makes the leader send one
+//! window early. Safety does not depend on PONGs: the leader counts on a follower's copy of the
+//! history only after its ACK-NEWLEADER.
 //!
-//! On a server, about 1 MB is in flight, and the follower acknowledges about every 64 kB. So the
-//! link must carry that much within an election timeout. The leader continues to serve its clients'
-//! writes.
+//! The leader continues to serve its clients' writes. Their proposals become part of a later
+//! window, because NEWLEADER comes only at the current end of the history.
 //!
-//! A compaction, a timeout or a broken session starts the transfer again. So the leader postpones
-//! its next automatic compaction, until the history has grown by the length of the snapshot. With a
-//! large store, it waits until the history has grown by four times the snapshot's estimated size.
+//! On a server, about 1 MB is in flight, in windows of about 64 kB. The leader hears from the
+//! follower once for each window, so the link must carry 64 kB within an election timeout.
+//!
+//! A compaction, a timeout or a broken connection starts the transfer again. So while
+//! `is_transferring`, `snapshot.rs` postpones the next automatic compaction, until the history has
+//! grown by the length of the snapshot. With a large store, it waits until the history has grown by
+//! four times the snapshot's estimated size.
 
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
 use tribunal_machine::later_bugs::LaterBug;
@@ -66,8 +69,8 @@ fn window(config: &Config) -> usize {
 impl Zab {
     /// Sends as many windows as may be in flight.
     pub(super) fn begin_transfer(&mut self, to: NodeId, mut cursor: Cursor, step: &mut Step<'_>) {
-        // `chunk_max` is also the number of messages in flight, so that a model with small chunks
-        // has few windows.
+        // `chunk_max` limits the parts of a snapshot in one message. The same number also limits
+        // the messages in flight, so that a model with small chunks has few windows.
         let windows = (step.config.chunk_max / WINDOW_MAX).clamp(1, IN_FLIGHT_MAX);
         for _ in 0..windows {
             let Some(rest) = self.send_window(to, cursor, step) else {
@@ -112,8 +115,9 @@ impl Zab {
     pub(super) fn on_pong(&mut self, from: NodeId, step: &mut Step<'_>) {
         let leading = self.role.leading_mut();
         if let Some(Learner::Receiving(cursor)) = leading.learners.get(&from).copied() {
-            // Count the follower as heard, even without `check_quorum`: a long history is no reason
-            // to give up.
+            // Until it is established, a leader steps down at its quorum timeout unless `roll`
+            // shows that followers have answered. A long history is no reason to give up, so count
+            // this follower as heard, even without the setting `check_quorum`.
             if leading.stage == LeaderPhase::Synchronization {
                 leading.roll.hear(from);
             }

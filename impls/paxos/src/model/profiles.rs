@@ -15,7 +15,8 @@
 //! | `SHORTER` | the ticks by which all nodes but n1 are configured with a shorter lease |
 //! | `SKEW` | the ticks by which each clock starts ahead of the previous one; 4 is more than a lease |
 //!
-//! The limit `Ticks` counts the ticks of all clocks together. `Timers` counts the heartbeats.
+//! The limit `Ticks` counts the ticks of all clocks together. `Timers` counts the heartbeats, and
+//! `Halts` the nodes that stop for good.
 
 use super::{CAS, LEASE, PHASE_1, PaxosSystem, SHORTER, SKEW, WINDOW};
 use tribunal_search::bounds::Limit::{

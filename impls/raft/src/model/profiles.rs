@@ -4,9 +4,15 @@
 //! events that one kind of mistake needs, and `finds` describes that mistake. The last search of
 //! each list, `whole`, is the only large one.
 //!
-//! `behind` names the prefix that a search starts from; without it, all nodes are new. The
-//! elections and crashes in a prefix do not count towards the bounds. The prefixes (`prefixes.rs`)
-//! lead to these states:
+//! For example, this search of three nodes begins after the prefix `elected`. It tries every order
+//! of the messages, with at most one further election timeout and one leadership transfer:
+//!
+//! ```text
+//! search("transfer", 3, &[(Elections, 1), (Transfers, 1)]).behind("elected")
+//! ```
+//!
+//! Without `.behind(…)`, all nodes are new. The elections and crashes in a prefix do not count
+//! towards the bounds. The prefixes (`prefixes.rs`) lead to these states:
 //!
 //! | prefix | state |
 //! |---|---|
@@ -214,8 +220,15 @@ pub(super) fn of_elections() -> Vec<Profile> {
     ]
 }
 
-// The searches below are in both lists, or change settings. `SPARES` is the number of nodes that
-// start outside the cluster, and `BATCH` the maximum number of entries in an append.
+// The searches below are in both lists, or change some of these settings:
+//
+// - `SPARES`: the number of nodes that start outside the cluster.
+// - `BATCH`: the maximum number of entries in an append. With 1, a follower can receive an entry
+//   without the next one.
+// - `CHUNK`: the maximum number of a snapshot's parts, such as client sessions, in a message.
+// - `SESSIONS`: the number of idle client sessions that are open from the start.
+// - `ADDRESSES`: the number of addresses with which a spare node can be added.
+// - `PRE_VOTE`, `CHECK_QUORUM`: 1 turns on that extension of Raft.
 
 fn late_votes() -> Profile {
     search("late-votes", 3, &[(Elections, 1)])

@@ -8,6 +8,11 @@
 //! Both systems run the complete [`Raft`](crate) of a server. The elections cannot be cut out of
 //! it: votes depend on the logs and the membership, and a leader announces its victory with
 //! appends.
+//!
+//! The search is generic code, and would be compiled once for each scope. To avoid that,
+//! `raft-election` *converts* its `RaftModel<Elections>` before it searches. The result is a
+//! `RaftSystem`, which is `RaftModel<Whole>`, with a flag that makes it use the properties and
+//! goals of the elections.
 
 use std::fmt::Debug;
 
@@ -57,7 +62,7 @@ impl Scope for Whole {
     const ABOUT: &'static str = Raft::ABOUT;
     const PART_OF: Option<&'static str> = None;
     const BUGS: &'static [Bug] = BUGS;
-    /// The checks of `Elections` cover the votes.
+    /// `raft-election` runs the same code, and checks its votes.
     const JUDGES_VOTES: bool = false;
 
     fn default_bounds() -> Bounds {
@@ -111,10 +116,9 @@ impl Scope for Elections {
         profiles::of_elections()
     }
 
-    // Before it searches, `tribunal check raft-election` converts its model to `RaftSystem`, so
-    // that the search is compiled only once. The converted model calls `election_properties` and
-    // `election_goals` directly. So these two methods are normally unused, and `#[inline]` keeps
-    // them from being compiled in that case.
+    // The converted model calls `election_properties` and `election_goals` directly. So only a
+    // program that searches an unconverted model needs these two methods. With `#[inline]`, they
+    // are compiled only in such a program.
     #[inline]
     fn properties() -> Vec<Property<RaftModel<Self>>> {
         election_properties()

@@ -73,8 +73,8 @@ fn check_coordinator(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
         return Ok(());
     };
 
-    // Skip the coordinator itself: its own part needs no message, and its records reach one disk in
-    // order.
+    // The coordinator may also be a participant. Skip that part, because the node needs no message
+    // to know its own state, and the records of both roles reach the same disk in order.
     for (txn, state) in machine.coordinated() {
         for peer in cluster.nodes().filter(|peer| *peer != node) {
             if let Some(reply) = false_reply(system, cluster, *txn, state, peer) {
@@ -106,7 +106,8 @@ fn false_reply(
         }
         CoordinatorState::Voting { awaited, .. } if awaited.contains(&peer) => return None,
         CoordinatorState::Voting { writers, .. } => {
-            // The peer is not awaited, so it must have voted as its role requires, or have no part.
+            // The coordinator does not wait for this peer. So a writer must have voted yes, and a
+            // reader read-only. A peer that has not voted must have no key of the transaction.
             let has_agreed = match cluster.ghost().voted.get(&(txn, peer)) {
                 Some(Vote::Yes) => writers.contains(&peer),
                 Some(Vote::ReadOnly) => !writers.contains(&peer),
@@ -146,7 +147,8 @@ fn has_executed(
             return *executed_txn == txn && seen == results;
         }
     }
-    // The node no longer has the execution, so check only that it has issued this id.
+    // The node no longer has the execution, so check only that it has issued this id. The ids rise:
+    // `incarnation` with each restart, and `executions` with each execution in between.
     (counted.incarnation, counted.serial) <= (machine.incarnation, machine.executions)
 }
 

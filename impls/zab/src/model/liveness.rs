@@ -9,6 +9,9 @@
 //! `cluster.shown(node)` returns a node's state machine, or `None` while its outputs wait for its
 //! disk, because no other node has seen that state yet. The type parameter `A: Scope` says whether
 //! all of Zab is checked, or only its elections.
+//!
+//! A leader is *established* once a quorum has taken over its history. `zab.current()` is the epoch
+//! of the last history that a node has taken over.
 
 use crate::{Role, Zab};
 use tribunal_machine::NodeId;
@@ -33,7 +36,8 @@ pub(super) fn properties<A: Scope>() -> [Property<ZabModel<A>>; 3] {
 }
 
 /// Describes the cases in which `property` is not checked. The text completes a line of the report,
-/// such as "judged in 7 of 9 states; not …". It names these settings:
+/// such as "judged in 7 of 9 states; not …". Some of these properties are defined elsewhere, such
+/// as those of simulations. The texts name these settings:
 ///
 /// - `check-quorum`: a leader that cannot reach a quorum steps down.
 /// - `settle-late`: an election waits for a better vote. Only with this setting does the model

@@ -1,12 +1,16 @@
-//! The two systems to check: all of Zab, or only its elections.
+//! The two systems that `tribunal check` has for Zab: `zab`, and `zab-election`.
 //!
-//! Both run the same [`Zab`] as a server. Its embedded election guarantees nothing: two nodes may
-//! settle on different leaders in one election round. Discovery decides who leads an epoch, because
-//! a quorum promises the epoch durably, and synchronization lets the leader continue. So an
-//! election ends when a leader is established.
+//! Both run the same state machine, [`Zab`]. A `Scope` holds the differences: the bounds, the
+//! properties and the goals.
 //!
-//! Checks of elections have no clients, which leaves room for more elections. So only the whole
-//! system checks that a leader has all deliveries.
+//! `zab-election` has no clients, so its searches can afford more elections. It covers more than
+//! the vote for a leader, because that vote guarantees nothing: two nodes may settle on different
+//! leaders in one election round. The next phase, discovery, decides who leads an epoch, because a
+//! quorum promises the epoch durably. After the phase of synchronization, that leader is
+//! *established*, and only then does an election count as finished.
+//!
+//! Without clients there are no transactions. So only `zab` checks that a new leader has every
+//! transaction that was delivered.
 
 use std::fmt::Debug;
 
@@ -28,7 +32,7 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
     const PART_OF: Option<&'static str>;
     /// The seeded bugs that a check of this part can find.
     const BUGS: &'static [Bug];
-    /// True if a check begins after the first election by default, with an established leader.
+    /// True if searches by default begin after a prefix, which elects and establishes a leader.
     const BEGINS_BEHIND_ELECTION: bool;
 
     /// The default bounds.
@@ -97,7 +101,8 @@ impl Scope for Elections {
     const BEGINS_BEHIND_ELECTION: bool = false;
 
     fn default_bounds() -> Bounds {
-        // With `rounds=0`, a search stops at any new election round, which keeps it small.
+        // With the worst timing, an election never ends. So `rounds` limits the election rounds
+        // beyond those of the first state. With 0, a path ends once a node begins another round.
         Bounds::of(3)
             .with(Limit::Crashes, 1)
             .with_setting(ZabSystem::settings(), ROUNDS.name, 0)
@@ -119,6 +124,8 @@ impl Scope for Elections {
     }
 }
 
+/// Returns the properties of `Elections`. This and `election_goals` are generic, because a model of
+/// elections can be converted to the type with the scope `Whole`, and must keep its lists.
 pub(super) fn election_properties<A: Scope>() -> Vec<Property<ZabModel<A>>> {
     vec![properties::leadership(), liveness::termination()]
 }
