@@ -50,6 +50,14 @@
 //! At the end of a simulation, *Nothing Is Left Behind* requires that every healed node suspects
 //! the nodes that are cut off. With a `patience` of 2 or more, it must trust the others again.
 
+// This file has the messages and the state first, then the path of a request, and last the
+// `Protocol` trait with its searches. A request takes this path:
+//
+//   front end    on_request -> dispatch                                     answer_client
+//   back end                      `-> serve -> (store) -> on_store_outcomes ---^
+//
+// `host.is(name)` and `has_bug` are true only if that deliberate bug is turned on.
+
 mod bugs;
 mod exactly_once;
 mod policy;
@@ -129,6 +137,7 @@ pub enum Saved {
 /// The state that survives a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Durable {
+    // The number of starts in which the front end has issued a ticket.
     starts: u64,
     store: ReplicaDisk<Ticketed<KeyCall>>,
 }
@@ -149,23 +158,30 @@ impl Disk for Durable {
 struct Waiting {
     request: RequestId,
     call: KeyCall,
-    /// The back end that has the request; n0 if none has it yet.
+    /// The back end that has the request. Before the first dispatch, this is `NodeId::default()`,
+    /// which is no node.
     at: NodeId,
 }
 
 /// One node: a front end and a back end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Balancer {
+    /// Counts the heartbeats that each other node has missed.
     watch: FailureDetector,
+    /// The state of the policy, such as the position in a round robin.
     turns: Turns,
+    /// The start number in this front end's tickets. The first request after a restart raises it.
     starts: u64,
     /// The number of tickets that the front end has issued since its start.
     tickets: u64,
     /// The unanswered requests, by the numbers of their tickets.
     waiting: BTreeMap<u64, Waiting>,
-    /// The open requests of the back end to the store, by their numbers there.
+    /// The back end's open requests to the store, each with the front end and the ticket to answer.
     serving: BTreeMap<RequestId, (NodeId, Ticket)>,
+    /// The number of requests that the back end has received since its start. This count also gives
+    /// each of them its id in `serving`.
     served: u64,
+    /// This node's replica of the shared store.
     store: Subprotocol<CounterStore>,
 }
 
@@ -183,24 +199,29 @@ impl Balancer {
         };
         let (key, previous) = (waiting.call.key, waiting.at);
         let nodes: Vec<NodeId> = host.nodes().collect();
-        // A node never suspects itself, so `free` is never empty.
-        let mut free = nodes.clone();
-        free.retain(|node| !self.is_suspected(*node, host));
+        // A node never suspects itself, so `available` is never empty.
+        let mut available = nodes.clone();
+        available.retain(|node| !self.is_suspected(*node, host));
 
         let policy = Policy::from_host(host);
-        let at = if previous == NodeId::default() {
-            let mut busy: BTreeMap<NodeId, u64> = BTreeMap::new();
+        let is_first_attempt = previous == NodeId::default();
+        let at = if is_first_attempt {
+            let mut open_requests: BTreeMap<NodeId, u64> = BTreeMap::new();
             for waiting in self.waiting.values() {
-                *busy.entry(waiting.at).or_default() += 1;
+                *open_requests.entry(waiting.at).or_default() += 1;
             }
             // The seed for the random policy: the three parts of the request's ticket.
-            let draw = (host.id(), self.starts, number);
-            self.turns.next(policy, &nodes, &free, &busy, key, draw)
+            let seed = (host.id(), self.starts, number);
+            self.turns
+                .next(policy, &nodes, &available, &open_requests, key, seed)
         } else if policy.is_by_key() && !host.setup().has_bug(RETRY_MOVES_KEY) {
-            by_key(key, &nodes, &free, host.bug())
+            by_key(key, &nodes, &available, host.bug())
         } else {
             // Take the next available back end, and wrap around after the last.
-            *free.iter().find(|id| **id > previous).unwrap_or(&free[0])
+            *available
+                .iter()
+                .find(|id| **id > previous)
+                .unwrap_or(&available[0])
         };
 
         let Some(waiting) = self.waiting.get_mut(&number) else {
@@ -226,6 +247,7 @@ impl Balancer {
         }
     }
 
+    /// As a back end, passes a request from the front end `front` to the store.
     fn serve(&mut self, front: NodeId, request: Ticketed<KeyCall>, host: &mut Host<'_, Self>) {
         self.served += 1;
         let id = RequestId(self.served);
@@ -234,16 +256,17 @@ impl Balancer {
         self.on_store_outcomes(outcomes, host);
     }
 
+    /// As a back end, returns the store's results to the front ends that asked for them.
     fn on_store_outcomes(&mut self, outcomes: Outcomes<Option<i64>>, host: &mut Host<'_, Self>) {
         for (id, outcome) in outcomes {
             let Some((front, ticket)) = self.serving.remove(&id) else {
                 continue;
             };
-            // `host.is` returns whether the seeded bug of this name is turned on.
             if host.is("remembers-what-it-served") {
                 self.serving.insert(id, (front, ticket));
             }
-            // Without an answer, the front end asks another back end.
+            // Send nothing if the store has failed, because the front end retries by itself. The
+            // store returns `None` for a ticket that no client waits for any more.
             let Outcome::Ok(Some(returned)) = outcome else {
                 continue;
             };
@@ -274,6 +297,7 @@ impl Balancer {
         self.dispatch(number, host);
     }
 
+    /// Sends the oldest unanswered requests again. The timer stays set only while there are any.
     fn retry_oldest(&mut self, host: &mut Host<'_, Self>) {
         let most = match host.setup().has_bug(NEVER_REFUSES) {
             true => usize::MAX,
@@ -289,9 +313,9 @@ impl Balancer {
     /// Moves the requests that wait at suspected back ends to other back ends.
     fn drain_suspects(&mut self, host: &mut Host<'_, Self>) {
         let waits = self.waiting.iter();
-        let left = waits.filter(|(_, waiting)| self.is_suspected(waiting.at, host));
-        let left: Vec<u64> = left.map(|(number, _)| *number).collect();
-        for number in left {
+        let stranded = waits.filter(|(_, waiting)| self.is_suspected(waiting.at, host));
+        let stranded: Vec<u64> = stranded.map(|(number, _)| *number).collect();
+        for number in stranded {
             if host.is("fails-what-may-be-done")
                 && let Some(waiting) = self.waiting.remove(&number)
             {
@@ -330,7 +354,8 @@ impl Protocol for Balancer {
             return host.refuse(request, QUEUE_IS_FULL);
         }
 
-        // Tickets are numbered from 1 again after a restart, so the first saves a new start number.
+        // Tickets are numbered from 1 again after a restart, and the store would take them for
+        // duplicates. So save a new start number before the first ticket.
         if self.tickets == 0 && !host.is("tickets-used-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -395,17 +420,22 @@ impl Protocol for Balancer {
         QUEUE_LIMIT,
         BATCH_LIMIT,
     ];
-    /// The behaviour that no search or seed reaches, for the report: the log delays the repetition
-    /// of a large call, and the balancer's calls are all small.
+    /// The behaviour that no search or simulation reaches, which reports list. The log waits before
+    /// it repeats a large call, but the balancer's calls are all small.
     const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
+    /// Says how a server treats a node that starts with an empty data folder, and so may have lost
+    /// its data.
     fn folder_guard(setup: &Setup) -> FolderGuard {
         // With `log=0`, n1 keeps the log by itself, so a node may answer clients without any peer.
         FolderGuard::for_node(setup.setting(LOG.name) == 0)
     }
 
+    /// The predefined searches. Each has a name, its bounds, and the kind of bug that it finds.
     fn profiles() -> Vec<Profile> {
+        // `policy` is a number from the table at the top. Unless a search overrides it, only n1
+        // keeps the log, and one missed heartbeat is enough for a suspicion.
         let bounds = |nodes, policy, operations, timers| {
             let bounds = Bounds::of(nodes)
                 .with_setting(Self::SETTINGS, LOG.name, 0)
@@ -440,16 +470,23 @@ impl Protocol for Balancer {
         ]
     }
 
+    /// Returns whether the nodes in `core` must serve on their own. They are healed and connected,
+    /// and all others are cut off. The store needs a majority.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.len() > cluster.size() / 2
     }
 
+    /// Checks *Nothing Is Left Behind*: the nodes in `core` suspect all others, and trust each
+    /// other if `patience` allows it. Their replicas of the store must agree too.
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         let patience = model.bounds().setting(Self::SETTINGS, PATIENCE.name);
         for front in core {
+            // `believed` is the node's state in memory.
             let watch = &cluster.believed(*front).watch;
             for back in cluster.nodes() {
-                match (core.contains(&back), watch.suspects(back, patience)) {
+                let is_healed = core.contains(&back);
+                let is_suspected = watch.suspects(back, patience);
+                match (is_healed, is_suspected) {
                     (false, false) => {
                         return Err(format!("{front} does not suspect {back}, which is cut off"));
                     }
@@ -471,6 +508,7 @@ impl Protocol for Balancer {
 
     /// Once the faults have ended, every waiting client can be answered within two timeouts.
     const ANSWERS_AFTER: Option<u8> = Some(2);
+    /// Every hundredth simulation has about 200 operations.
     const HAS_LONG_SEEDS: bool = true;
     const HAS_LEADERS: bool = true;
 

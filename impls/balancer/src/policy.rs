@@ -2,7 +2,11 @@
 //! receives requests from clients, and a *back end*, which executes them. A back end is *available*
 //! to a front end unless that suspects it of having failed.
 //!
-//! The setting `policy` selects the rule. A branch that compares `bug` with a name is a seeded bug.
+//! The setting `policy` selects one of five rules: at random, round robin, by weight, the fewest
+//! open requests, or by key. Each front end applies the rule by itself, and keeps its earlier
+//! choices in `Turns`.
+//!
+//! A branch that compares `bug` with a name is a seeded bug.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +26,7 @@ pub(super) const BY_KEY: u8 = 4;
 /// A policy for choosing back ends, with its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
+    /// The value of the setting `policy`, such as `ROUND_ROBIN`.
     number: u8,
     /// The weight of n1; all others have 1.
     weight: u8,
@@ -53,19 +58,22 @@ impl Policy {
 /// A front end's record of its earlier choices of back ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Turns {
+    /// The back end of the latest request, after which round robin continues.
     last: NodeId,
     /// The number of turns by which each node is behind its share, for choices by weight.
     behind: BTreeMap<NodeId, i64>,
     /// For each available node, the number of requests that it was given since the set of available
-    /// nodes changed.
+    /// nodes changed. The model's properties read this, to check that the shares are fair.
     pub(super) given: BTreeMap<NodeId, u64>,
 }
 
 impl Turns {
-    /// Chooses one of the `available` nodes, which must not be empty.
+    /// Chooses one of the `available` nodes, which must not be empty. `nodes` are all nodes of the
+    /// cluster, and `open_requests` counts this front end's unanswered requests at each.
     ///
-    /// `seed` is for the random policy, and differs with each request. It has the front end, the
-    /// number of times that it has started, and the number of the request since then.
+    /// A state machine must be deterministic, so the random policy hashes `seed`, which differs
+    /// with each request. It has the front end, the number of times that this has started, and the
+    /// number of the request since then.
     pub(super) fn next(
         &mut self,
         policy: Policy,
@@ -82,8 +90,8 @@ impl Turns {
         }
         let chosen = match policy.number {
             RANDOM => {
-                let (node, start, number) = seed;
-                let drawn = mix_bits(mix_bits(mix_bits(node.0.into()) ^ start) ^ number);
+                let (front_end, starts, request) = seed;
+                let drawn = mix_bits(mix_bits(mix_bits(front_end.0.into()) ^ starts) ^ request);
                 available[(drawn % available.len() as u64) as usize]
             }
             ROUND_ROBIN => self.round_robin(available, policy),
@@ -96,6 +104,7 @@ impl Turns {
                 };
                 least.copied().unwrap_or_default()
             }
+            // `BY_KEY`.
             _ => by_key(key, nodes, available, policy.bug),
         };
         self.last = chosen;
@@ -133,14 +142,15 @@ impl Turns {
 
     /// A seeded bug: gives each node all its turns in a row.
     fn by_weight_in_bursts(&self, available: &[NodeId], policy: Policy) -> NodeId {
-        let all: u64 = self.given.values().sum();
+        let requests_so_far: u64 = self.given.values().sum();
         let turns = |node: &NodeId| std::iter::repeat_n(*node, policy.weight_of(*node) as usize);
         let rotation: Vec<NodeId> = available.iter().flat_map(turns).collect();
-        rotation[all as usize % rotation.len()]
+        rotation[requests_so_far as usize % rotation.len()]
     }
 }
 
-/// The back end of a key, by consistent hashing.
+/// Returns the back end of a key, by consistent hashing among the available nodes. When a node
+/// becomes unavailable, only its own keys move. With the seeded bug, most keys do.
 pub fn by_key(key: u64, nodes: &[NodeId], available: &[NodeId], bug: Option<&str>) -> NodeId {
     if bug == Some("keys-by-remainder") {
         return available[(mix_bits(key) % available.len() as u64) as usize];

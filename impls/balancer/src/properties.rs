@@ -76,24 +76,28 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
     };
     // The number of requests that this front end has given to each available back end.
     let given = &front.turns.given;
-    let all: u64 = given.values().sum();
+    let requests: u64 = given.values().sum();
     // The setting `weight` is that of n1. All other back ends have the weight 1.
     let weight = |node: &NodeId| match (setting(model, *node, POLICY.name), node) {
         (BY_WEIGHT, NodeId(1)) => u64::from(setting(model, *node, WEIGHT.name)),
         _ => 1,
     };
-    let total: u64 = given.keys().map(weight).sum();
+    let weights: u64 = given.keys().map(weight).sum();
     let is_round_robin = matches!(setting(model, node, POLICY.name), ROUND_ROBIN | BY_WEIGHT);
-    // Compare each count with its share. Both sides are multiplied by the sum of the weights, to
-    // avoid fractions.
-    let is_off =
-        |(node, got): &(&NodeId, &u64)| (*got * total).abs_diff(all * weight(node)) >= total;
-    match given.iter().find(is_off).filter(|_| is_round_robin) {
+    // A back end's share is `requests * weight / weights`, and its count must differ from that by
+    // less than 1. Everything is multiplied by `weights`, to avoid fractions.
+    let is_unfair = |(back_end, count): &(&NodeId, &u64)| {
+        (*count * weights).abs_diff(requests * weight(back_end)) >= weights
+    };
+    match given.iter().find(is_unfair).filter(|_| is_round_robin) {
         None => Ok(()),
-        Some((node, count)) => Err(format!("{node} has got {count} of {all} requests")),
+        Some((back_end, count)) => {
+            Err(format!("{back_end} has got {count} of {requests} requests"))
+        }
     }
 }
 
+/// Checks one step of a front end, from its state `before` to its state `after`.
 fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balancer) -> Judgement {
     let Some(before) = before.filter(|_| setting(model, NodeId(1), POLICY.name) == FEWEST_OPEN)
     else {
@@ -133,7 +137,7 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
         return Ok(());
     }
     let bug = model.setup_of(node).bug;
-    // Try a small sample of keys.
+    // For a small sample of keys, compare the back end when all are available with the one now.
     for key in 0..8 {
         let before = by_key(key, &nodes, &nodes, bug);
         let after = by_key(key, &nodes, &available, bug);
@@ -152,8 +156,8 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
 fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgement {
     let first = NodeId(1);
     // Each missed heartbeat takes one expiry of a timer. So a search with fewer expiries than
-    // `patience` has no suspicions. A simulation ignores that bound, which shows in the number of
-    // expiries that it has left.
+    // `patience` has no suspicions. A simulation is not held to that bound, and has more
+    // expiries left than the bound says. So take the larger of the two numbers.
     let timers = model.bounds().get(Limit::Timers);
     let may_suspect =
         timers.max(cluster.left(Limit::Timers)) >= setting(model, first, PATIENCE.name);

@@ -12,14 +12,19 @@
 //! ```
 //!
 //! So a heartbeat costs two messages for each node, however many nodes there are. The observer of a
-//! node is the next one that it does not suspect, in the circular order of names. So each failed
-//! node between a subject and its observer is suspected by the subject.
+//! node is the next one that it does not suspect, in the circular order of names. If n2 and its
+//! observer n3 fail together, n1 first suspects n2, then tries n3 and suspects it too, and ends
+//! with n4. So both failures are noticed.
 //!
 //! Links do not keep the order of suspicions, so every node counts its epochs. A suspicion names an
 //! epoch. A node that learns that it is suspected begins a later epoch and announces it (an
 //! incarnation in SWIM, §4.2). Only the latest epoch counts, and within an epoch a suspicion wins.
-//! A restarted node knows only old epochs, so a node that receives a suspicion with an old epoch
-//! polls the suspect itself.
+//!
+//! A restarted observer has forgotten its subject's epoch. If that subject is down, the observer's
+//! suspicion names an old epoch, and would never count. So a node that receives a suspicion with an
+//! old epoch polls the suspect itself.
+//!
+//! `config.breaks(…)` is true only if that seeded bug is turned on.
 
 use std::collections::BTreeSet;
 
@@ -68,14 +73,16 @@ impl ObserverConfig {
         self.bug == Some(rule)
     }
 
-    /// The possible observers of a node, in the order of preference.
+    /// The possible observers of a node, in the order of preference. A node that is not among the
+    /// `subjects` has none.
     fn observers(&self, node: NodeId) -> impl Iterator<Item = NodeId> + Clone + use<> {
         let mut all = self.peers.clone();
         all.insert(self.id);
-        all.retain(|other| *other != node && self.subjects.contains(&node));
-        let (before, behind): (Vec<_>, Vec<_>) = all.into_iter().partition(|other| *other < node);
+        let is_subject = self.subjects.contains(&node);
+        all.retain(|other| is_subject && *other != node);
+        let (before, after): (Vec<_>, Vec<_>) = all.into_iter().partition(|other| *other < node);
         // The order is circular: first the nodes after `node`, then those before it.
-        behind.into_iter().chain(before)
+        after.into_iter().chain(before)
     }
 }
 
@@ -104,7 +111,9 @@ pub enum ObserverMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Observer {
     peers: Map<NodeId, Peer>,
+    /// This node's own epoch.
     epoch: u64,
+    /// The node that watches this one, if this one is a subject.
     observer: Option<NodeId>,
     /// The time of the observer's latest poll, or the time when the observer was chosen.
     polled: u64,
@@ -112,11 +121,15 @@ pub struct Observer {
     beaten: u64,
 }
 
+/// A node's knowledge of another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Peer {
+    /// The peer's latest epoch that this node has heard of.
     epoch: u64,
+    /// True if the peer is suspected in that epoch.
     suspected: bool,
-    /// The time of the peer's last reply, if it is a subject of this node; otherwise `None`.
+    /// `Some` exactly if this node observes the peer. The value is the time of the peer's last
+    /// reply, or else the time when the observation began.
     replied: Option<u64>,
 }
 
@@ -127,9 +140,9 @@ impl Observer {
 
     /// Creates a detector that suspects no node, with the next node as its observer.
     pub fn new(clock: u64, config: &ObserverConfig) -> Self {
-        let is_mine = |peer: NodeId| config.observers(peer).next() == Some(config.id);
+        let is_my_subject = |peer: NodeId| config.observers(peer).next() == Some(config.id);
         let peer = |peer: &NodeId| {
-            let replied = is_mine(*peer).then_some(clock);
+            let replied = is_my_subject(*peer).then_some(clock);
             let known = Peer {
                 replied,
                 ..Peer::default()
@@ -296,16 +309,17 @@ impl Observer {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
         };
-        // Adopt a suspicion of a later epoch, or of the known epoch if the node is not suspected
-        // yet.
-        if (epoch, true) > (peer.epoch, peer.suspected) {
+        let is_first_in_known_epoch = epoch == peer.epoch && !peer.suspected;
+        if epoch > peer.epoch || is_first_in_known_epoch {
             (peer.epoch, peer.suspected) = (epoch, true);
             return self.choose_observer(context, out);
         }
 
-        // The suspicion names an old epoch, so poll the suspect. It stays a subject until a reply
-        // names another observer. The seeded bug that skips this is a flag in the upper bits of
-        // `timeout`, because the released configuration cannot get a new field.
+        // Either the node is suspected already, or the suspicion names an old epoch. In the second
+        // case, poll the node. It stays a subject until a reply names another observer.
+        //
+        // The seeded bug that skips this is a flag in the upper bits of `timeout`, because the
+        // released configuration cannot get a new field.
         let is_ignored = IGNORES_OLD_SUSPICION.is_in(context.config.timeout);
         if !peer.suspected && peer.replied.is_none() && !is_ignored {
             peer.replied = Some(context.clock.0);
@@ -332,8 +346,8 @@ impl Observer {
         if epoch > peer.epoch {
             (peer.epoch, peer.suspected) = (epoch, false);
         }
-        let is_mine = observer == Some(context.config.id);
-        peer.replied = is_mine.then_some(context.clock.0);
+        let is_my_subject = observer == Some(context.config.id);
+        peer.replied = is_my_subject.then_some(context.clock.0);
         self.choose_observer(context, out);
     }
 }

@@ -1,6 +1,10 @@
 //! Heartbeat detectors: every node sends heartbeats to all others, and suspects silent nodes.
 //!
-//! The detectors differ only in the silence that they tolerate, which a [`SuspicionRule`] decides.
+//! The detectors differ only in the silence that they tolerate, their *patience*, which a
+//! [`SuspicionRule`] decides. A node keeps one instance of the rule for each peer, so the rule can
+//! adapt to that peer.
+//!
+//! `config.breaks(…)` is true only if that seeded bug is turned on.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -79,15 +83,17 @@ pub enum PulseMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pulse<P> {
     peers: Map<NodeId, Peer<P>>,
-    /// The time of the node's latest heartbeat.
+    /// The time when this node last sent its heartbeats.
     beaten: u64,
 }
 
+/// A node's knowledge of one peer that it watches.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Peer<P> {
     /// The time when the peer was last heard, or else of this node's start.
     heard: u64,
     suspected: bool,
+    /// The state of the rule for this peer.
     patience: P,
 }
 
@@ -110,8 +116,9 @@ impl<P: SuspicionRule> Pulse<P> {
         if !config.watched.contains(&from) {
             return;
         }
-        let afresh = || Peer::new(clock, config);
-        let peer = self.peers.get_or_insert_with(from, afresh);
+        // A watched peer is missing only with the seeded bug `UnheardNeverSuspected`.
+        let new_peer = || Peer::new(clock, config);
+        let peer = self.peers.get_or_insert_with(from, new_peer);
         let silence = clock.saturating_sub(peer.heard);
         peer.heard = clock;
         if !peer.suspected {
@@ -124,11 +131,12 @@ impl<P: SuspicionRule> Pulse<P> {
 
     /// Suspects silent nodes. Returns the nodes that need a heartbeat.
     pub fn beat(&mut self, clock: u64, config: &Config<P::Settings>) -> BTreeSet<NodeId> {
-        let gap = clock.saturating_sub(self.beaten);
+        let own_silence = clock.saturating_sub(self.beaten);
         self.beaten = clock;
         for peer in self.peers.values_mut().filter(|peer| !peer.suspected) {
-            // If this node was paused, it could not hear others, so restart the peer's timeout.
-            if peer.patience.is_over(gap, config) {
+            // If this node was itself silent for too long, it must have been paused. It could not
+            // hear others meanwhile, so restart the peer's timeout.
+            if peer.patience.is_over(own_silence, config) {
                 peer.heard = clock;
             }
             let silence = clock.saturating_sub(peer.heard);

@@ -1,4 +1,13 @@
-//! Failure detectors as servers. A node answers `suspects` with the names of suspected nodes.
+//! Turns the three failure detectors into servers for `tribunal run`. A node answers the request
+//! `suspects` with the names of the nodes that it suspects.
+//!
+//! `Service` translates requests and replies. `Heartbeat` and `Accrual` share that code, since both
+//! are a `Pulse`: they differ only in their rule for suspicion, whose parameters are the
+//! configuration's `patience`.
+//!
+//! `ServerMachine` builds a node's configuration from the settings and `--bug`, which
+//! `wrong_version` looks up. Its `silence` says how soon a silent node may be suspected, and how
+//! soon it must be.
 
 use std::time::Duration;
 
@@ -61,7 +70,7 @@ fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<d
 
 /// Returns the range of times after which a silent node is suspected. `pairwise` is true if a
 /// suspicion depends only on the suspected node, and not on third nodes.
-fn silence(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> SuspicionTimeout {
+fn suspicion_timeout(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> SuspicionTimeout {
     SuspicionTimeout {
         shortest: Duration::from_millis(shortest_ms),
         longest: Duration::from_millis(longest_ms),
@@ -69,8 +78,8 @@ fn silence(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> SuspicionTimeou
     }
 }
 
-fn setting_or(role: &NodeConfig, name: &str, default: u64) -> Result<u64, ConfigError> {
-    Ok(role.settings.count(name)?.unwrap_or(default))
+fn setting_or(node_config: &NodeConfig, name: &str, default: u64) -> Result<u64, ConfigError> {
+    Ok(node_config.settings.count(name)?.unwrap_or(default))
 }
 
 const TIMEOUT: &str = "timeout-ms";
@@ -95,22 +104,23 @@ impl ServerMachine for Heartbeat {
         },
     ];
 
-    fn config(role: &NodeConfig) -> Result<Config<Timeouts>, ConfigError> {
-        let first = setting_or(role, TIMEOUT, TIMEOUT_MS)?;
+    fn config(node_config: &NodeConfig) -> Result<Config<Timeouts>, ConfigError> {
+        let first = setting_or(node_config, TIMEOUT, TIMEOUT_MS)?;
         let timeouts = Timeouts {
             first,
-            step: setting_or(role, STEP, 100)?,
-            most: setting_or(role, MOST, 2 * TIMEOUT_MS)?.max(first),
+            step: setting_or(node_config, STEP, 100)?,
+            most: setting_or(node_config, MOST, 2 * TIMEOUT_MS)?.max(first),
         };
         Ok(Config {
-            bug: wrong_version(role, HEARTBEAT_BUGS, Wrong::named)?,
-            ..Config::new(role.node, all_nodes(role), timeouts)
+            bug: wrong_version(node_config, HEARTBEAT_BUGS, Wrong::named)?,
+            ..Config::new(node_config.node, all_nodes(node_config), timeouts)
         })
     }
 
     fn silence(config: &Config<Timeouts>) -> Option<SuspicionTimeout> {
         let Timeouts { first, most, .. } = config.patience;
-        Some(silence(first, most, true))
+        let pairwise = true;
+        Some(suspicion_timeout(first, most, pairwise))
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
@@ -149,8 +159,8 @@ impl ServerMachine for Accrual {
         },
     ];
 
-    fn config(role: &NodeConfig) -> Result<Config<AccrualSettings>, ConfigError> {
-        let set = |name, default| setting_or(role, name, default);
+    fn config(node_config: &NodeConfig) -> Result<Config<AccrualSettings>, ConfigError> {
+        let set = |name, default| setting_or(node_config, name, default);
         // The detector counts φ in thousandths. `PHI_MAX` is 15.206, so the highest setting is 15.
         let threshold = 1000 * set(PHI, 8)?;
         if threshold >= PHI_MAX {
@@ -160,7 +170,7 @@ impl ServerMachine for Accrual {
                 threshold / 1000
             )));
         }
-        let likelihood = AccrualSettings {
+        let settings = AccrualSettings {
             threshold,
             window: usize::try_from(set(WINDOW, 100)?).unwrap_or(usize::MAX),
             expected: set(EXPECTED, 50)?,
@@ -168,14 +178,14 @@ impl ServerMachine for Accrual {
             most: set(LONGEST, 800)?,
         };
         Ok(Config {
-            bug: wrong_version(role, ACCRUAL_BUGS, Wrong::named)?,
-            ..Config::new(role.node, all_nodes(role), likelihood)
+            bug: wrong_version(node_config, ACCRUAL_BUGS, Wrong::named)?,
+            ..Config::new(node_config.node, all_nodes(node_config), settings)
         })
     }
 
     fn silence(config: &Config<AccrualSettings>) -> Option<SuspicionTimeout> {
-        let most = config.patience.most;
-        Some(silence(most, most, true))
+        let (most, pairwise) = (config.patience.most, true);
+        Some(suspicion_timeout(most, most, pairwise))
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
@@ -198,18 +208,19 @@ impl ServerMachine for Observer {
         about: "a suspicion that named an old epoch was ignored",
     }];
 
-    /// Turns on `bug`, as a flag in the unused upper bits of `timeout`. The released configuration
-    /// cannot get a new field.
+    /// Turns on `bug`. `ObserverConfig` is public, so a new field would break users' code. The bug
+    /// is instead a flag in the unused upper bits of `timeout`, and `unmarked` gives the plain
+    /// timeout.
     fn restore_bug(config: &mut ObserverConfig, bug: LaterBug) {
         config.timeout = bug.mark(config.timeout);
     }
 
-    fn config(role: &NodeConfig) -> Result<ObserverConfig, ConfigError> {
-        let timeout = setting_or(role, TIMEOUT, TIMEOUT_MS)?;
-        let mut config = ObserverConfig::new(role.node, all_nodes(role), timeout);
-        match LaterBug::named(&[IGNORES_OLD_SUSPICION], role.bug.as_deref()) {
+    fn config(node_config: &NodeConfig) -> Result<ObserverConfig, ConfigError> {
+        let timeout = setting_or(node_config, TIMEOUT, TIMEOUT_MS)?;
+        let mut config = ObserverConfig::new(node_config.node, all_nodes(node_config), timeout);
+        match LaterBug::named(&[IGNORES_OLD_SUSPICION], node_config.bug.as_deref()) {
             Some(bug) => Self::restore_bug(&mut config, bug),
-            None => config.bug = wrong_version(role, OBSERVER_BUGS, Wrong::named)?,
+            None => config.bug = wrong_version(node_config, OBSERVER_BUGS, Wrong::named)?,
         }
         Ok(config)
     }
@@ -218,7 +229,8 @@ impl ServerMachine for Observer {
     /// finds a running one.
     fn silence(config: &ObserverConfig) -> Option<SuspicionTimeout> {
         let (others, timeout) = (config.peers.len() as u64, unmarked(config.timeout));
-        Some(silence(timeout, others * timeout, false))
+        let pairwise = false;
+        Some(suspicion_timeout(timeout, others * timeout, pairwise))
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {

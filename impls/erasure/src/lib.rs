@@ -29,7 +29,9 @@
 //! version again.
 //!
 //! The set of excluded nodes is kept in a separate log, the *membership log*, which Raft
-//! replicates.
+//! replicates. The log counts the *changes*: a node leaves, returns, or reports damage. Every
+//! question carries the number of changes that its sender knows, and a node answers only if it
+//! knows the same number. So a quorum always agrees on who stores pieces.
 //!
 //! # Start here
 //!
@@ -85,6 +87,19 @@
 //! piece of the newest version that is on any disk, if all nodes are healed. The search
 //! `left-behind` checks this from every state.
 
+// The methods of `Erasure` have four jobs:
+//
+// | job | methods |
+// |---|---|
+// | lead a read, a write or a repair through its phases | `start_phase`, `ask_keepers`, `on_answer` |
+// | store and return pieces | `answer` |
+// | exclude and readmit nodes | `update_members`, `propose_change`, `after_log_step` |
+// | repair | `repair`; for missed writes, `send_heartbeats` and `fill_gaps` |
+//
+// `impl Protocol` below passes each input to one of them. A branch that tests a bug's name, with
+// `host.is`, `host.bug()` or `setup.bug`, is a seeded bug. One that tests `has_bug` restores the
+// behaviour of an earlier release. The correct protocol takes neither.
+
 mod bugs;
 pub mod code;
 mod members;
@@ -136,7 +151,8 @@ settings! {
 /// The maximum number of texts whose versions one heartbeat lists. They take about 3 kB.
 const VERSIONS_MAX: usize = 256;
 
-/// The request number for changes of the excluded nodes.
+/// The request id of all changes that a node proposes to the membership log. One is enough, because
+/// a node proposes only one change at a time.
 const CHANGE_ID: RequestId = RequestId(0);
 
 /// Identifies a question and its answers. It has the number of times that the asking node has
@@ -179,7 +195,8 @@ pub enum Timer {
 /// A record on disk.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Saved {
-    /// The node asks its first question since its start.
+    /// The node asks its first question since its start. The count of these records is the first
+    /// part of a `Round`.
     Started,
     /// The node has stored a piece. Holds the key of the text, its version, and the piece.
     Stored(u64, Tag, StoredPiece),
@@ -256,10 +273,12 @@ impl Disk for Durable {
 pub struct Erasure {
     /// The node's pieces of each text, by key.
     shelves: BTreeMap<u64, PieceStore>,
+    /// The number of starts after which the node has asked a question.
     starts: u64,
     /// The number of rounds of questions since the node's start.
     asked: u64,
-    /// The running operations, by the numbers of their current rounds.
+    /// The running operations, by the numbers of their current rounds. An operation without a
+    /// client's `request` is a repair.
     operations: BTreeMap<u64, Operation>,
     /// The membership log. `held()` returns this node's copy of its state, with the excluded nodes
     /// and the number of changes so far.
@@ -267,13 +286,14 @@ pub struct Erasure {
     /// The highest number of membership changes that the node has ever known. After a restart, the
     /// copy has to catch up with the log, and may have fewer until then.
     changes: u64,
+    /// Counts the heartbeats for which each peer has been silent.
     watch: FailureDetector,
     /// The change that this node has proposed, until the log responds.
     changing: Option<Change>,
     /// The pieces that the node's disk has damaged, until the other nodes know it.
     damaged: Vec<(u64, Tag)>,
-    /// The change that the repairs are for (`None` after a start), and the keys that remain to be
-    /// repaired.
+    /// The current pass of repairs: the number of changes at which it began (`None` after a start),
+    /// and the keys whose repairs have not begun yet.
     repairs: (Option<u64>, BTreeSet<u64>),
     /// The excluded nodes that this node has heard from since its last heartbeat.
     back: BTreeSet<NodeId>,
@@ -295,8 +315,7 @@ impl Erasure {
         shelves.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
     }
 
-    /// Returns the current keepers. Here and below, a branch that tests a bug's name is a seeded
-    /// bug. One that tests `has_bug` restores the behaviour of an earlier release.
+    /// Returns the current keepers.
     fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
         let patience = self.patience(setup);
         let out = &self.members.held().out;
@@ -319,7 +338,8 @@ impl Erasure {
         }
     }
 
-    fn start_operation(&mut self, operation: Operation, host: &mut Host<'_, Self>) {
+    /// Begins the current phase of an operation as a new round, and sends its questions.
+    fn start_phase(&mut self, operation: Operation, host: &mut Host<'_, Self>) {
         // Rounds are numbered from 1 again after a restart, so the first round saves a new start
         // number.
         if self.asked == 0 {
@@ -334,13 +354,13 @@ impl Erasure {
         self.ask_keepers(self.asked, host);
     }
 
-    /// Asks all keepers that have not answered in the operation's current step.
-    fn ask_keepers(&mut self, number: u64, host: &mut Host<'_, Self>) {
-        let operation = self.operations.get(&number);
+    /// Asks all keepers that have not answered in this round.
+    fn ask_keepers(&mut self, round_number: u64, host: &mut Host<'_, Self>) {
+        let operation = self.operations.get(&round_number);
         let Some(operation) = operation.filter(|_| self.knows_members()) else {
             return;
         };
-        let (key, round) = (operation.key, (self.starts, number));
+        let (key, round) = (operation.key, (self.starts, round_number));
         let questions = operation.questions(host.setup());
         let mut keepers = self.keepers(host.setup());
         keepers.retain(|node| !operation.heard.contains(node));
@@ -358,7 +378,7 @@ impl Erasure {
         // This node answers its own question directly, without a message.
         if keepers.contains(&host.id()) {
             let answer = self.answer(key, questions(host.id()), host);
-            self.on_answer(host.id(), number, answer, host);
+            self.on_answer(host.id(), round_number, answer, host);
         }
     }
 
@@ -381,7 +401,6 @@ impl Erasure {
             },
             Question::Store(tag, mut piece) => {
                 self.pace.0.note_piece(&piece, host.setup());
-                // `host.is` returns whether the seeded bug of this name is turned on.
                 if host.is("write-hole")
                     && piece_index(key, host.id(), host.setup())
                         >= Code::from_setup(host.setup()).data
@@ -405,6 +424,8 @@ impl Erasure {
                 Answer::Done
             }
             Question::Fetch(tag) => {
+                // The reader may be about to return this version. Mark it as finished here too, so
+                // that no later read finds only an older one.
                 finish_version(key, shelf, tag, host);
                 let piece = match host.bug() {
                     Some("mixes-versions") => shelf.kept.values().next_back(),
@@ -415,6 +436,7 @@ impl Erasure {
                     piece => Answer::Piece(piece.map(|piece| piece.piece().clone())),
                 }
             }
+            // `on_message` handles this heartbeat itself.
             Question::Versions(_) => Answer::Done,
         }
     }
@@ -440,6 +462,7 @@ impl Erasure {
                 host.send(peer, Message::Alive);
                 continue;
             }
+            // This question gets no answer, so its round and its key are unused.
             let versions = Message::Ask {
                 round: Round::default(),
                 changes: self.members.held().changes,
@@ -450,23 +473,31 @@ impl Erasure {
         }
     }
 
-    fn on_answer(&mut self, from: NodeId, number: u64, answer: Answer, host: &mut Host<'_, Self>) {
+    /// Counts an answer. If that completes the phase, begins the next one or ends the operation.
+    fn on_answer(
+        &mut self,
+        from: NodeId,
+        round_number: u64,
+        answer: Answer,
+        host: &mut Host<'_, Self>,
+    ) {
         let (code, quorum) = (Code::from_setup(host.setup()), self.quorum(host.setup()));
-        let Some(operation) = self.operations.get_mut(&number) else {
+        let Some(operation) = self.operations.get_mut(&round_number) else {
             return;
         };
         operation.record_answer(from, answer, host.setup());
         // A write makes the tag of its new version unique with this node and this round.
-        let writer = (host.id(), (self.starts, number));
+        let writer = (host.id(), (self.starts, round_number));
         let Some(next) = operation.next_phase(code, quorum, writer) else {
             return;
         };
-        let operation = self.operations.remove(&number);
+        let operation = self.operations.remove(&round_number);
         match (next, operation.and_then(|operation| operation.request)) {
-            (operation::NextPhase::Step(next), _) => self.start_operation(next, host),
+            (operation::NextPhase::Step(next), _) => self.start_phase(next, host),
             (operation::NextPhase::Done(text), Some(request)) => host.answer(request, text),
-            // The node answers its own questions within the call that asks them, so do not re-enter
-            // `repair`.
+            // A repair has ended, which makes room for the next. But the node answers its own
+            // questions within the call that asks them. `repair` may be that caller, and must not
+            // be entered again.
             (operation::NextPhase::Done(_), None) if from == host.id() => {}
             (operation::NextPhase::Done(_), None) => self.repair(host),
         }
@@ -477,7 +508,7 @@ impl Erasure {
     fn restart_operations(&mut self, host: &mut Host<'_, Self>) {
         let operations = std::mem::take(&mut self.operations);
         for operation in operations.into_values() {
-            self.start_operation(operation.restart(), host);
+            self.start_phase(operation.restart(), host);
         }
     }
 
@@ -487,17 +518,23 @@ impl Erasure {
         self.members.held().changes >= self.changes
     }
 
-    /// Reacts to a step of the membership log. `before` is the number of changes before that step.
-    fn on_members(&mut self, before: u64, outcomes: Outcomes<bool>, host: &mut Host<'_, Self>) {
+    /// Reacts to a step of the membership log. `changes_before` is the number of changes before
+    /// that step. `outcomes` has the result of this node's proposal, if the step has decided it.
+    fn after_log_step(
+        &mut self,
+        changes_before: u64,
+        outcomes: Outcomes<bool>,
+        host: &mut Host<'_, Self>,
+    ) {
         let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
         if !outcomes.is_empty() {
-            let asked = self.changing.take();
-            if matches!(asked, Some(Change::Damaged(_))) && outcomes.iter().any(was_done) {
+            let proposed = self.changing.take();
+            if matches!(proposed, Some(Change::Damaged(_))) && outcomes.iter().any(was_done) {
                 self.drop_damaged(host);
             }
         }
         let changes = self.members.held().changes;
-        if changes != before && self.knows_members() {
+        if changes != changes_before && self.knows_members() {
             if changes > self.changes {
                 self.changes = changes;
                 host.save(Saved::Changed(changes));
@@ -521,9 +558,9 @@ impl Erasure {
 
     fn propose_change(&mut self, change: Change, host: &mut Host<'_, Self>) {
         self.changing = Some(change);
-        let before = self.members.held().changes;
+        let changes_before = self.members.held().changes;
         let outcomes = self.members.on_request(CHANGE_ID, change, host);
-        self.on_members(before, outcomes, host);
+        self.after_log_step(changes_before, outcomes, host);
     }
 
     /// Returns the number of missed heartbeats after which a node is suspected. It is at least 2
@@ -554,16 +591,16 @@ impl Erasure {
         // changes, so it must then readmit itself.
         let back = heard.into_iter().chain([host.id()]).find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
-        // Earlier releases proposed `In` and `Out`. `Return` differs from `In` in that it rarely
-        // waits for repairs, which may need the returning node. `Leave` differs from `Out` in that
-        // it keeps two keepers.
+        // Earlier releases proposed `In` and `Out`. `In` usually waits for the running repairs,
+        // although these may need the returning node. `Return` does not wait if that is safe. And
+        // unlike `Out`, `Leave` makes sure that two keepers remain in a larger cluster.
         let changes = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
             [back.map(Change::In), gone.map(Change::Out)]
         } else {
             [back.map(Change::Return), gone.map(Change::Leave)]
         };
-        // `keeps_log` is true on the leader of the membership log.
         let is_allowed = |change: &Change| members.allows(*change, host.setup());
+        // `keeps_log` is true on the leader of the membership log.
         if let Some(change) = changes.into_iter().flatten().find(is_allowed)
             && self.members.keeps_log(host.id())
         {
@@ -576,30 +613,37 @@ impl Erasure {
         let running = self.operations.values().map(|operation| operation.key);
         let running: BTreeSet<u64> = running.collect();
 
-        // A large store is searched page by page, as its heartbeats list it.
-        let (mut page, mut room) = (usize::MAX, self.pace.0.repairs_max(host.setup()));
+        // A large store is searched page by page, as its heartbeats list it. `room` is the number
+        // of further repairs that may run at once.
+        let (mut page_length, mut room) = (usize::MAX, self.pace.0.repairs_max(host.setup()));
         if !host.setup().has_bug(NEVER_COMPARES) {
             let repairs = self.operations.values().filter(|one| one.request.is_none());
-            page = batch_length(VERSIONS_MAX, host.setup());
+            page_length = batch_length(VERSIONS_MAX, host.setup());
             room = room.saturating_sub(repairs.count());
         }
 
-        let shelves = self.shelves.range(self.next_listed.0..).take(page);
+        let shelves = self.shelves.range(self.next_listed.0..).take(page_length);
         let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
         let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(room).collect();
         for key in keys {
             // A read without a client's request is a repair: it restores the text, and then stores
             // all its pieces again.
-            self.start_operation(Operation::new(None, key, TextCall::Read), host);
+            self.start_phase(Operation::new(None, key, TextCall::Read), host);
         }
     }
 
     /// Advances the repairs. After a change, every keeper rewrites all texts that it knows, so that
-    /// no piece is missing, and then reports that it has finished.
+    /// no piece is missing, and then reports that it has finished. The first case that fits
+    /// applies:
+    ///
+    /// 1. A change of this node is under way: wait for it.
+    /// 2. The disk has damaged pieces: report that, which makes all keepers repair.
+    /// 3. The node is excluded: do nothing.
+    /// 4. The node has finished its repairs: only look for writes that it has missed.
+    /// 5. Otherwise repair the next few texts, or report that none is left.
     fn repair(&mut self, host: &mut Host<'_, Self>) {
         let members = self.members.held();
         let changes = members.changes;
-        // The node proposes only one change at a time.
         if self.changing.is_some() {
             return;
         }
@@ -628,7 +672,7 @@ impl Erasure {
         for _ in running.len()..self.pace.0.repairs_max(host.setup()) {
             let (_, remaining) = &mut self.repairs;
             if let Some(key) = remaining.pop_first() {
-                self.start_operation(Operation::new(None, key, TextCall::Read), host);
+                self.start_phase(Operation::new(None, key, TextCall::Read), host);
             }
         }
     }
@@ -651,13 +695,13 @@ fn piece_holders(setup: &Setup) -> Vec<NodeId> {
 /// Returns the index of a node's piece of a text. Texts begin at different nodes, so that no node
 /// has only parity pieces.
 fn piece_index(key: u64, node: NodeId, setup: &Setup) -> usize {
-    let places = piece_holders(setup);
-    let index_of = |node| places.iter().position(|other| *other == node);
+    let holders = piece_holders(setup);
+    let index_of = |node| holders.iter().position(|other| *other == node);
 
-    let first_node = ring::node_of_key(key, places.iter().copied());
+    let first_node = ring::node_of_key(key, holders.iter().copied());
     let first = first_node.and_then(index_of).unwrap_or(0);
     let own = index_of(node).unwrap_or(0);
-    (own + places.len() - first) % places.len()
+    (own + holders.len() - first) % holders.len()
 }
 
 fn finish_version(key: u64, shelf: &mut PieceStore, tag: Tag, host: &mut Host<'_, Erasure>) {
@@ -720,7 +764,7 @@ impl Protocol for Erasure {
             return host.refuse(id, QUEUE_IS_FULL);
         }
 
-        self.start_operation(Operation::new(Some(id), call.key, call.call), host);
+        self.start_phase(Operation::new(Some(id), call.key, call.call), host);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<'_, Self>) {
@@ -758,15 +802,15 @@ impl Protocol for Erasure {
                     host.send(from, Message::Tell(round, answer));
                 }
             }
-            Message::Tell((start, number), answer) if start == self.starts => {
-                self.on_answer(from, number, answer, host);
+            Message::Tell((start, round_number), answer) if start == self.starts => {
+                self.on_answer(from, round_number, answer, host);
             }
             // Ignore a response to a question from before the restart.
             Message::Tell(..) => {}
             Message::Members(message) => {
-                let before = self.members.held().changes;
+                let changes_before = self.members.held().changes;
                 let outcomes = self.members.on_message(from, message, host);
-                self.on_members(before, outcomes, host);
+                self.after_log_step(changes_before, outcomes, host);
             }
         }
     }
@@ -786,16 +830,16 @@ impl Protocol for Erasure {
             }
             Timer::Again => {
                 let numbers: Vec<u64> = self.operations.keys().copied().collect();
-                for number in numbers {
+                for round_number in numbers {
                     // Set inside the loop, so that the timer stops when no operation is left.
                     host.set_timer(Timer::Again, Span::Retry);
-                    self.ask_keepers(number, host);
+                    self.ask_keepers(round_number, host);
                 }
             }
             Timer::Members(timer) => {
-                let before = self.members.held().changes;
+                let changes_before = self.members.held().changes;
                 let outcomes = self.members.on_timer(timer, host);
-                self.on_members(before, outcomes, host);
+                self.after_log_step(changes_before, outcomes, host);
             }
         }
     }
@@ -806,8 +850,8 @@ impl Protocol for Erasure {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
-    /// Varies the patience in simulations, because with its default none is long enough to exclude
-    /// a node.
+    /// Varies the patience in simulations. With its default, no simulation lasts long enough to
+    /// exclude a node.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
         &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
     /// `LOG` says where the membership log is kept: by Raft, or with 0 only on n1, which leaves

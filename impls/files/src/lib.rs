@@ -59,6 +59,16 @@
 //! seconds before you kill a second node, so that the others can exclude the first and rebuild its
 //! data.
 
+// A node embeds two protocols, `names` and `chunks`, and tracks each request as a job (`FileTask`):
+//
+// - An append is `Writing` its chunk, and then `Naming` it in the file.
+// - A read is `Naming` to get the file's list of chunks, and then `Reading` them all.
+// - Any other request is only `Naming`.
+//
+// `on_name_outcomes` and `on_chunk_outcomes` move a job on when one of its calls ends.
+//
+// `host.is(…)` and `has_bug(…)` are true only if that seeded bug is turned on.
+
 mod bugs;
 pub mod namespace;
 mod orphans;
@@ -187,13 +197,16 @@ const OWNER_SHIFT: u32 = 56;
 pub struct Files {
     names: Subprotocol<NameStore>,
     chunks: Subprotocol<Erasure>,
+    /// The number of the node's starts in which it has written a chunk.
     starts: u64,
     /// The number of chunks that the node has written since its start.
     written: u64,
+    /// The jobs in progress, by number.
     jobs: BTreeMap<u64, FileTask>,
     /// The last number that was used for a job or a call to the chunks.
     asked: u64,
-    /// The open calls to the chunks: the job, and the place in the file.
+    /// For each open call to the chunks, its job. A read also needs the chunk's position in the
+    /// file.
     waits: BTreeMap<RequestId, (u64, usize)>,
     /// The state of the search for orphaned chunks. `HashedIfSet` leaves a default value out of the
     /// node's hash, so that traces of earlier releases still match.
@@ -216,7 +229,7 @@ impl Files {
     /// and a counter.
     fn new_chunk(&mut self, text: &str, host: &mut Host<'_, Self>) -> Chunk {
         // The counter begins at 1 again after a restart, so the first chunk saves a new start
-        // number. `host.is` returns whether the seeded bug of this name is turned on.
+        // number.
         if self.written == 0 && !host.is("chunks-named-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -228,22 +241,24 @@ impl Files {
         }
     }
 
+    /// Sends a call to the log of names, as a job for this request.
     fn call_names(&mut self, request: RequestId, call: StoreCall, host: &mut Host<'_, Self>) {
         let job = self.add_task(FileTask::Naming(request));
         let outcomes = self.names.on_request(RequestId(job), call, host);
         self.on_name_outcomes(outcomes, host);
     }
 
+    /// Reads or writes the chunk with this key, on behalf of a job.
     fn call_chunk(
         &mut self,
-        (job, place): (u64, usize),
+        (job, position): (u64, usize),
         key: u64,
         call: TextCall,
         host: &mut Host<'_, Self>,
     ) {
         self.asked += 1;
         let id = RequestId(self.asked);
-        self.waits.insert(id, (job, place));
+        self.waits.insert(id, (job, position));
         let outcomes = self.chunks.on_request(id, KeyedCall { key, call }, host);
         self.on_chunk_outcomes(outcomes, host);
     }
@@ -253,6 +268,7 @@ impl Files {
             let Some(FileTask::Naming(request)) = self.jobs.remove(&job) else {
                 continue;
             };
+            // If this was an append that has failed, free its chunk.
             self.end_append(request, &outcome, host);
 
             match outcome {
@@ -285,19 +301,21 @@ impl Files {
 
         let missing = chunks.iter().map(|chunk| (chunk.length, None));
         let job = self.add_task(FileTask::Reading(request, missing.collect()));
-        for (place, chunk) in chunks.into_iter().enumerate() {
-            self.call_chunk((job, place), chunk.key, TextCall::Read, host);
+        for (position, chunk) in chunks.into_iter().enumerate() {
+            self.call_chunk((job, position), chunk.key, TextCall::Read, host);
         }
     }
 
     fn on_chunk_outcomes(&mut self, outcomes: Outcomes<Option<String>>, host: &mut Host<'_, Self>) {
         for (id, outcome) in outcomes {
-            let Some((job, place)) = self.waits.remove(&id) else {
+            let Some((job, position)) = self.waits.remove(&id) else {
                 continue;
             };
             // Every call ends with `Ok`. An embedded store never refuses a request, and repeats it
             // until it succeeds.
-            let Outcome::Ok(held) = outcome else { continue };
+            let Outcome::Ok(stored) = outcome else {
+                continue;
+            };
             match self.jobs.get_mut(&job) {
                 // The chunk is stored, so the file may now refer to it.
                 Some(FileTask::Writing(..)) => {
@@ -311,9 +329,9 @@ impl Files {
                     }
                 }
                 Some(FileTask::Reading(request, texts)) => {
-                    let (length, text) = &mut texts[place];
+                    let (length, text) = &mut texts[position];
                     // A freed chunk reads as an empty text, so a wrong length counts as missing.
-                    *text = held.filter(|held| held.len() as u64 == *length);
+                    *text = stored.filter(|stored| stored.len() as u64 == *length);
                     if text.is_none() {
                         host.refuse(*request, "a chunk of the file is missing");
                     } else if texts.iter().all(|(_, text)| text.is_some()) {
@@ -329,6 +347,7 @@ impl Files {
         }
     }
 
+    /// Begins an append in the tree `key`: writes the chunk, and keeps the call that will name it.
     fn append(
         &mut self,
         request: RequestId,
@@ -338,6 +357,7 @@ impl Files {
     ) {
         let chunk = self.new_chunk(&text, host);
         if !host.setup().has_bug(KEEPS_ORPHANS) {
+            // No file has the chunk yet, but it must not be freed as an orphan.
             self.sweep.0.appending.insert(request, chunk.key);
         }
 
@@ -407,6 +427,7 @@ impl Protocol for Files {
                 };
                 let call = NameCall::Replace(to, chunks);
                 let call = KeyedCall { key, call };
+                // No job has the number 0, so the outcome of this first step is ignored.
                 let outcomes = self.names.on_request(RequestId(0), call, host);
                 self.on_name_outcomes(outcomes, host);
                 NameCall::Delete(from)

@@ -25,7 +25,8 @@ use super::namespace::{NameCall, NameReturn, Namespace};
 use super::tree::TreeReturn;
 use super::{FileTask, Files, NO_JOB, OWNER_SHIFT};
 
-/// The number of chunks that delay the next sweep by one heartbeat. A sweep looks at all chunks.
+/// A sweep looks at all chunks, so it must be rarer if there are many. The next sweep is delayed by
+/// one heartbeat for this many chunks.
 const CHUNKS_PER_BEAT: usize = 1000;
 
 /// The maximum number of chunks that one sweep frees.
@@ -35,6 +36,7 @@ const FREED_MAX: usize = 256;
 pub(super) struct Sweep {
     /// The chunk of each open append.
     pub(super) appending: BTreeMap<RequestId, u64>,
+    /// The number of heartbeats until the next sweep.
     beats_to_wait: usize,
 }
 
@@ -86,16 +88,16 @@ impl Files {
         // The keys of this node's chunks have its id in their highest byte.
         let first = u64::from(host.id().0) << OWNER_SHIFT;
         let own = first..=first + ((1 << OWNER_SHIFT) - 1);
-        // This node's chunks that have not been freed.
-        let written = self.chunks.texts_not_overwritten(own);
+        let not_freed = self.chunks.texts_not_overwritten(own);
         let freed_max = batch_length(FREED_MAX, host.setup());
-        let orphans = Vec::from_iter(written.filter(|it| !in_use.contains(it)).take(freed_max));
+        let orphans = Vec::from_iter(not_freed.filter(|it| !in_use.contains(it)).take(freed_max));
 
         // Estimate the work of this sweep: the chunks in use or, if they are more, those that the
         // node has written since its start.
         let looked_at = in_use.len().max(self.written as usize);
         self.sweep.0.beats_to_wait = looked_at / batch_length(CHUNKS_PER_BEAT, host.setup());
-        // A call from before a restart may still name these chunks, so update the copy first.
+        // A call from before a restart may still add one of these chunks to a file. That is ruled
+        // out once a new call of this node has passed through the log, so send one first.
         if !orphans.is_empty() && !self.names.shows_earlier_calls(host.id()) {
             return self.catch_up(host);
         }

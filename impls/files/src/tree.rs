@@ -1,4 +1,12 @@
-//! The file system as clients see it: a tree of folders and files.
+//! The sequential specification of the distributed file system: a tree of folders and files.
+//! Histories are checked against it.
+//!
+//! The state maps each full path, such as `f/a`, to a file or a folder. The root has the empty
+//! path, and no entry.
+//!
+//! `Tree::change` also supplies the *sample calls*, which the clients of a model check send in
+//! order. A search has room for only a few, and may begin at any of them. So neighbouring calls are
+//! chosen to conflict.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +17,11 @@ use tribunal_own::Object;
 #[derive(Clone, Copy, Debug)]
 pub enum Tree {}
 
-/// The number of the first change that concerns folders. The *changes* are the sample calls of
-/// `Tree::change`, which a model's clients send in order. A search can begin at any of these
-/// numbers.
+/// The first of the sample calls on folders.
 pub(super) const FOLDERS: u8 = 3;
-/// The number of the first change that creates and deletes files.
+/// The first of the sample calls that create a file, delete it, and list the root.
 pub(super) const REMOVED: u8 = 6;
-/// The number of a change that appends to a file just before the file is deleted.
+/// The first of the sample calls that append to a file, and delete it.
 pub(super) const DELETED: u8 = 13;
 
 /// The calls of a [`Tree`]. Paths are names with `/` between them.
@@ -52,7 +58,7 @@ pub enum TreeCall {
 pub enum TreeReturn {
     /// The call took effect.
     Done,
-    /// The text was appended after this many bytes.
+    /// The text was appended, and the file had this many bytes before.
     Behind(u64),
     /// The content of the file.
     Text(String),
@@ -60,7 +66,8 @@ pub enum TreeReturn {
     Names(Vec<String>),
     /// The path or its folder does not exist.
     Missing,
-    /// The path exists already, or the folder is not empty.
+    /// The path exists already, or the folder is not empty. This is also the response to a change
+    /// of the root, and to a move of a folder into itself.
     Taken,
     /// The path is a folder instead of a file, or the reverse.
     OtherKind,
@@ -75,6 +82,7 @@ pub enum TreeEntry {
     Folder,
 }
 
+/// The folder that contains a path: `f` for `f/a`, and the root for `a`.
 pub(super) fn folder_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
@@ -134,9 +142,9 @@ impl Object for Tree {
                 }
                 let file = tree.entry(path.clone());
                 match file.or_insert_with(|| TreeEntry::File(String::new())) {
-                    TreeEntry::File(has) => {
-                        let length = has.len() as u64;
-                        has.push_str(text);
+                    TreeEntry::File(content) => {
+                        let length = content.len() as u64;
+                        content.push_str(text);
                         TreeReturn::Behind(length)
                     }
                     TreeEntry::Folder => TreeReturn::OtherKind,
@@ -156,8 +164,9 @@ impl Object for Tree {
                 if !tree.contains_key(from) || !has_folder(tree, to) {
                     return TreeReturn::Missing;
                 }
-                // The target must not exist, and a folder cannot be moved into itself.
-                if tree.contains_key(to) || moved_path(to, from, "").is_some() {
+                // A move affects `from` and all paths below it. The target must not be among them.
+                let is_into_itself = moved_path(to, from, "").is_some();
+                if tree.contains_key(to) || is_into_itself {
                     return TreeReturn::Taken;
                 }
                 let old = std::mem::take(tree);
@@ -180,41 +189,50 @@ impl Object for Tree {
         }
     }
 
-    /// Returns the sample call with this number, from a cycle of 16. Neighbours conflict: 0 to 2
-    /// append and rename, 3 to 5 concern folders, and 6 to 8 create, delete and list. The rest mix
-    /// these calls.
+    /// Returns the sample call with this number, from a cycle of 16. Despite the name, some only
+    /// read.
+    ///
+    /// | numbers | calls |
+    /// |---|---|
+    /// | 0 to 2 | append to `a`, rename it to `ab`, append to `a` again |
+    /// | 3 to 5 (`FOLDERS`) | create the folder `f`, try to move it into itself, append to `f/a` |
+    /// | 6 to 8 (`REMOVED`) | create `a`, delete it, list the root |
+    /// | 9 to 12 | delete `f`, rename it to `ab`, read `ab/a`, delete `ab` |
+    /// | 13 to 15 (`DELETED`) | append to `a`, delete it, append again |
     fn change(number: u64) -> TreeCall {
         let text = format!("{} ", number + 1);
-        let [a, b, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
+        let [file_a, file_ab, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
         let rename = |from, to| TreeCall::Rename { from, to };
 
-        // Every second cycle has calls that must fail: a missing folder, the root, and the wrong
-        // kind of entry.
+        // Every second cycle replaces some of them with calls that are meant to fail. These name
+        // the missing folder `g`, the root, or an entry that is taken or of the wrong kind.
         let has_failures = number / 16 % 2 == 1;
         match number % 16 {
-            0 if has_failures => rename(a, "g/a".to_owned()),
-            4 if has_failures => rename(a, folder),
+            0 if has_failures => rename(file_a, "g/a".to_owned()),
+            4 if has_failures => rename(file_a, folder),
             6 if has_failures => TreeCall::Create("g/a".to_owned()),
             7 if has_failures => TreeCall::Delete(String::new()),
             5 if has_failures => TreeCall::Append { path: folder, text },
-            8 if has_failures => TreeCall::List(a),
+            8 if has_failures => TreeCall::List(file_a),
             11 if has_failures => TreeCall::Read(folder),
-            1 => rename(a, b),
+            1 => rename(file_a, file_ab),
             3 => TreeCall::MakeFolder(folder),
             4 => rename(folder, inside),
             5 => TreeCall::Append { path: inside, text },
-            6 => TreeCall::Create(a),
-            7 => TreeCall::Delete(a),
+            6 => TreeCall::Create(file_a),
+            7 => TreeCall::Delete(file_a),
             8 => TreeCall::List(String::new()),
             9 => TreeCall::Delete(folder),
-            10 => rename(folder, b),
+            10 => rename(folder, file_ab),
             11 => TreeCall::Read("ab/a".to_owned()),
-            12 => TreeCall::Delete(b),
-            14 => TreeCall::Delete(a),
-            _ => TreeCall::Append { path: a, text },
+            12 => TreeCall::Delete(file_ab),
+            14 => TreeCall::Delete(file_a),
+            // 0, 2, 13 and 15.
+            _ => TreeCall::Append { path: file_a, text },
         }
     }
 
+    /// Returns the call that clients send for each read in the bounds of a search.
     fn read() -> Option<TreeCall> {
         Some(TreeCall::Read("a".to_owned()))
     }

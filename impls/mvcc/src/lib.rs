@@ -73,6 +73,12 @@
 //! At the end of a simulation, *Nothing Is Left Behind* requires that no healed node has a version
 //! that a vacuum should have deleted.
 
+// `on_request` sends a request one of three ways: a step of an open transaction to `open.rs`, a
+// read-only transaction to the local copy, and any other to the log (`submit`). `answer_clients`
+// turns the log's outcomes into replies.
+//
+// `host.is(…)` and `has_bug(…)` are true only if that seeded bug is turned on.
+
 mod bugs;
 mod open;
 mod properties;
@@ -118,10 +124,10 @@ pub struct Mvcc {
     /// The replicated log. `held()` returns this node's copy of the versions, whose `now()` is its
     /// last commit.
     store: Subprotocol<MvccStore>,
-    /// Has no effect on any response. `run --trace` records a hash of the node after each step, and
-    /// the hashes from earlier releases include this field, so it must keep its values. It holds
-    /// the last commit that was reported to a client, and true if a later client has read an older
-    /// snapshot.
+    /// Unused, except in the node's hash. `run --trace` records that hash after each step, and
+    /// traces from earlier releases must still match. So the field keeps the values that it had
+    /// there: the last commit that was reported to a client, and true if a later client has read an
+    /// older snapshot.
     former_watch: (u64, bool),
     is_vacuuming: bool,
     /// The remaining operations of each split transaction, and its results so far. Only the seeded
@@ -151,7 +157,7 @@ impl Mvcc {
     /// Sends a reply to the client, unless a simulated stepwise client consumes it.
     fn reply(&mut self, request: RequestId, reply: Reply, host: &mut Host<'_, Self>) {
         match self.pass_to_stepwise(request, reply, host) {
-            Some(Reply::Done(seen)) => host.answer(request, seen),
+            Some(Reply::Done(results)) => host.answer(request, results),
             Some(Reply::Aborted(why)) => host.abort(request, why),
             Some(Reply::Refused(why)) => host.refuse(request, &why),
             Some(Reply::Unknown(why)) => host.doubt(request, &why),
@@ -172,7 +178,9 @@ impl Mvcc {
             let is_begin = self.open.0.awaiting_log.remove(&request);
             match outcome {
                 Outcome::Ok(StoreResult::Committed(_)) if is_begin => self.begin(request, host),
-                Outcome::Ok(StoreResult::Committed(seen)) => self.on_committed(request, seen, host),
+                Outcome::Ok(StoreResult::Committed(results)) => {
+                    self.on_committed(request, results, host)
+                }
                 Outcome::Ok(StoreResult::Aborted(why)) => {
                     self.reply(request, Reply::Aborted(why), host)
                 }
@@ -191,7 +199,12 @@ impl Mvcc {
         }
     }
 
-    fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
+    fn on_committed(
+        &mut self,
+        request: RequestId,
+        results: Vec<OpResult>,
+        host: &mut Host<'_, Self>,
+    ) {
         // This bug restores the behaviour of 0.5.0, whose hashes included `former_watch`.
         if host.setup().has_bug(FORGETS_COMMITS) {
             let (last_reported, _) = &mut self.former_watch;
@@ -200,20 +213,20 @@ impl Mvcc {
 
         let half = self.halves.iter().position(|(half, ..)| *half == request);
         let Some(half) = half else {
-            return self.reply(request, Reply::Done(Committed(seen)), host);
+            return self.reply(request, Reply::Done(Committed(results)), host);
         };
         // Only a seeded bug gets here: it commits the rest of the transaction separately.
-        let (_, rest, mut before) = self.halves.swap_remove(half);
-        before.extend(seen);
+        let (_, rest, mut results_so_far) = self.halves.swap_remove(half);
+        results_so_far.extend(results);
         if rest.is_empty() {
-            return host.answer(request, Committed(before));
+            return host.answer(request, Committed(results_so_far));
         }
-        self.halves.push((request, Vec::new(), before));
+        self.halves.push((request, Vec::new(), results_so_far));
         self.submit(request, rest, host);
     }
 
-    /// Returns whether the node can trust its copy: that has all commits that the node has ever
-    /// reported or shown.
+    /// Returns whether the node can trust its copy. For that, the copy must have every commit that
+    /// the node has ever reported or shown, even before a crash.
     fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
         // This is true if the node found no record `Started` at its start, or if the copy has since
         // applied a new call of this node.
@@ -308,20 +321,19 @@ impl Protocol for Mvcc {
         // A read-only transaction bypasses the log, if the local copy is recent enough.
         if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
             self.note_reader(host);
-            // `host.is` returns whether the seeded bug of this name is turned on.
-            let behind = u64::from(host.is("reads-what-has-settled"));
-            let begun = self.store.held().now().saturating_sub(behind);
+            let lag = u64::from(host.is("reads-what-has-settled"));
+            let begun = self.store.held().now().saturating_sub(lag);
             self.update_former_watch(begun);
             // The last argument of `run` is a seeded bug, and none applies here.
             return match self.store.held().run(&operations, begun, None) {
-                Ok((seen, _)) => host.answer(request, Committed(seen)),
+                Ok((results, _)) => host.answer(request, Committed(results)),
                 Err(why) => host.abort(request, why),
             };
         }
         if host.is("answers-before-the-log") {
             let versions = self.store.held();
-            if let Ok((seen, _)) = versions.run(&operations, versions.now(), None) {
-                host.answer(request, Committed(seen));
+            if let Ok((results, _)) = versions.run(&operations, versions.now(), None) {
+                host.answer(request, Committed(results));
             }
         }
         if host.is("commits-in-two-records") && operations.len() > 1 {
@@ -429,8 +441,8 @@ impl Protocol for Mvcc {
         let keep = u64::from(model.bounds().setting(Self::SETTINGS, KEEP.name));
         for node in core {
             let versions = cluster.believed(*node).store.held();
-            // Allow for the `keep` versions that stay, and for the commits until the next vacuum is
-            // due.
+            // A vacuum spares the last `keep` commits, and the next is due `keep.max(1)` commits
+            // later. So the last vacuum must have reached at least this far.
             let oldest = (versions.now() + 1).saturating_sub(keep + keep.max(1));
             if let Some(key) = versions.key_with_garbage(oldest) {
                 return Err(format!("{node} still has an old version of key {key}"));

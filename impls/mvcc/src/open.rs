@@ -8,9 +8,9 @@
 //! | `Commit` | sends the writes to the replicated log, in the same entry as for a transaction in one request |
 //! | `Rollback` | forgets the transaction |
 //!
+//! Every node has a copy of the store, `store.held()`, to which it applies the replicated log.
 //! Until its commit, a transaction lives only in the memory of one node, in the field `open`. That
-//! field has a wrapper that only affects hashing, hence `open.0`. `store.held()` is the node's
-//! copy.
+//! field has a wrapper that only affects hashing, hence `open.0`.
 //!
 //! Every successful step responds with `Committed`, although only `Commit` commits anything. That
 //! type is simply a list of results.
@@ -46,8 +46,9 @@ pub(super) struct OpenTransactions {
 struct OpenTransaction {
     /// The id of the request that began the transaction. It is unique across nodes and restarts.
     name: u64,
-    /// The last commit in the transaction's snapshot.
+    /// The transaction's snapshot, as the number of the last commit that it sees.
     begun: u64,
+    /// The writes so far. They reach the store only with the commit.
     writes: Vec<Operation>,
 }
 
@@ -58,7 +59,7 @@ impl Mvcc {
         };
 
         let all = &mut self.open.0.all;
-        let Some(place) = all.iter().rposition(|open| open.name == name) else {
+        let Some(position) = all.iter().rposition(|open| open.name == name) else {
             let why = "no such transaction is open here: it has ended, or its node has restarted";
             let reply = match step {
                 // The outcome is unknown, because an earlier request may have committed the
@@ -70,11 +71,13 @@ impl Mvcc {
         };
 
         match step {
-            Step::Run(_, operations) => self.run_step(request, place, operations, host),
-            Step::Commit(_) if !all[place].writes.is_empty() => self.commit(request, place, host),
+            Step::Run(_, operations) => self.run_step(request, position, operations, host),
+            Step::Commit(_) if !all[position].writes.is_empty() => {
+                self.commit(request, position, host)
+            }
             // A rollback, or a commit without writes, needs no entry in the log.
             _ => {
-                all.remove(place);
+                all.remove(position);
                 self.reply(request, Reply::Done(Committed(Vec::new())), host);
             }
         }
@@ -82,8 +85,8 @@ impl Mvcc {
 
     /// Submits an open transaction to the log. If the log refuses the commit, the transaction stays
     /// open, so that the client can ask again.
-    fn commit(&mut self, request: RequestId, place: usize, host: &mut Host<'_, Self>) {
-        let open = &self.open.0.all[place];
+    fn commit(&mut self, request: RequestId, position: usize, host: &mut Host<'_, Self>) {
+        let open = &self.open.0.all[position];
         let (begun, operations) = (open.begun, open.writes.clone());
         let outcomes =
             self.store
@@ -93,14 +96,16 @@ impl Mvcc {
         let is_refusal =
             |(id, outcome): &(RequestId, _)| *id == request && matches!(outcome, Outcome::Never(_));
         if !outcomes.iter().any(is_refusal) {
-            self.open.0.all.remove(place);
+            self.open.0.all.remove(position);
         }
         self.answer_clients(outcomes, host);
     }
 
+    /// Opens a transaction on the newest snapshot of this node's copy, and responds with its name.
     pub(super) fn begin(&mut self, request: RequestId, host: &mut Host<'_, Self>) {
-        // The copy may be outdated after a restart. Send an empty transaction through the log
-        // first, and begin once it has been applied.
+        // After a restart, the copy may lack commits that this node has already shown to clients.
+        // So send an empty transaction through the log first. Once that is applied, the copy has
+        // caught up, and `answer_clients` calls this method again.
         if !self.has_own_commits(host) {
             self.open.0.awaiting_log.insert(request);
             return self.submit(request, Vec::new(), host);
@@ -123,17 +128,18 @@ impl Mvcc {
         self.reply(request, Reply::Done(response_with_name), host);
     }
 
-    /// Executes operations after the earlier writes. If that fails, the transaction is aborted.
+    /// Executes operations on the transaction's snapshot. The earlier writes are replayed first, so
+    /// that reads see them. If that fails, the transaction is aborted.
     fn run_step(
         &mut self,
         request: RequestId,
-        place: usize,
+        position: usize,
         operations: Vec<Operation>,
         host: &mut Host<'_, Self>,
     ) {
-        let (versions, open) = (self.store.held(), &mut self.open.0.all[place]);
-        let earlier = open.writes.len();
-        let all = [open.writes.as_slice(), &operations].concat();
+        let (versions, open) = (self.store.held(), &mut self.open.0.all[position]);
+        let earlier_writes = open.writes.len();
+        let to_run = [open.writes.as_slice(), &operations].concat();
         let writes = operations.into_iter().filter(|it| !it.is_read());
         open.writes.extend(writes);
 
@@ -144,15 +150,15 @@ impl Mvcc {
         } else if open.writes.len() > writes_max {
             Err(format!("a transaction has at most {writes_max} writes"))
         } else {
-            // The last argument is a seeded bug, and none applies here.
-            versions.run(&all, open.begun, None)
+            let seeded_bug = None;
+            versions.run(&to_run, open.begun, seeded_bug)
         };
 
         let reply = match ran {
             // Drop the results of the earlier writes, which were only replayed.
-            Ok((mut seen, _)) => Reply::Done(Committed(seen.split_off(earlier))),
+            Ok((mut results, _)) => Reply::Done(Committed(results.split_off(earlier_writes))),
             Err(why) => {
-                self.open.0.all.remove(place);
+                self.open.0.all.remove(position);
                 Reply::Aborted(why)
             }
         };

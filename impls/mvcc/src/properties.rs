@@ -1,5 +1,10 @@
 //! The properties of the multi-version store, which limit how old a snapshot may be. Every node has
 //! a *copy* of the store, which follows a replicated log and may lag behind it.
+//!
+//! The first two properties look only at the clients' history, in which transactions append to
+//! lists and read them. Both say that once a node has *revealed* an append, no later read on that
+//! node misses it. For the first, a node reveals an append by reporting its commit. For the second,
+//! it does so by returning it to a reader.
 
 use tribunal_own::objects::transactions::{Committed, OpResult, Operation, Transaction, Value};
 use tribunal_own::replicated::LOG;
@@ -85,17 +90,18 @@ fn own_commits_are_seen(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgeme
     }
 }
 
+/// Checks that later reads on a node see the appends that it has returned to a reader.
 fn reads_never_go_back(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgement {
-    let shown = |Transaction(reader): &Transaction, Committed(seen): &Committed| {
+    let appends_read = |Transaction(reader): &Transaction, Committed(results): &Committed| {
         let mut appends = Vec::new();
-        for read in reader.iter().zip(seen) {
+        for read in reader.iter().zip(results) {
             if let (Operation::Read { key }, OpResult::Value(Some(Value::List(list)))) = read {
                 appends.extend(list.iter().map(|value| (*key, *value)));
             }
         }
         appends
     };
-    match find_missed_append(model, cluster, shown) {
+    match find_missed_append(model, cluster, appends_read) {
         Some((node, (key, value))) => Err(format!(
             "{node} has shown the append of {value} to key {key}, and a later read there lacks it"
         )),
@@ -111,22 +117,24 @@ fn find_missed_append(
     appends_revealed_by: impl Fn(&Transaction, &Committed) -> Vec<Append>,
 ) -> Option<(NodeId, Append)> {
     let operations = cluster.operations();
-    let with_result = |place: usize| model.call(place).zip(cluster.result(place));
+    let with_result = |index: usize| model.call(index).zip(cluster.result(index));
     for (later, progress) in operations.iter().enumerate() {
-        let (Some(node), Some((reader, seen))) = (progress.answered_by(), with_result(later))
+        let (Some(node), Some((reader, results))) = (progress.answered_by(), with_result(later))
         else {
             continue;
         };
 
         // `before` is a `u32` with a bit for each operation that ended before this one began. It is
-        // empty in a history of more than 32 operations.
-        let is_of_same_node = |earlier: &usize| {
+        // empty in a history of more than 32 operations, so such a history is not checked.
+        let is_earlier_on_same_node = |earlier: &usize| {
             progress.before >> earlier & 1 == 1 && operations[*earlier].answered_by() == Some(node)
         };
-        let places = 0..operations.len().min(u32::BITS as usize);
-        let earlier = places.filter(is_of_same_node).filter_map(with_result);
+        let indices = 0..operations.len().min(u32::BITS as usize);
+        let earlier = indices
+            .filter(is_earlier_on_same_node)
+            .filter_map(with_result);
         let mut appends = earlier.flat_map(|(call, result)| appends_revealed_by(&call, result));
-        if let Some(missed) = appends.find(|it| is_missed(*it, &reader, seen)) {
+        if let Some(missed) = appends.find(|it| is_missed(*it, &reader, results)) {
             return Some((node, missed));
         }
     }
@@ -137,18 +145,19 @@ fn find_missed_append(
 fn is_missed(
     (key, value): Append,
     Transaction(reader): &Transaction,
-    Committed(seen): &Committed,
+    Committed(results): &Committed,
 ) -> bool {
-    let mut results = reader.iter().zip(seen);
-    results.any(|(operation, result)| match result {
+    let mut with_results = reader.iter().zip(results);
+    with_results.any(|(operation, result)| match result {
         _ if *operation != (Operation::Read { key }) => false,
         OpResult::Value(Some(Value::List(list))) => !list.contains(&value),
         result => *result == OpResult::Value(None),
     })
 }
 
-/// Returns whether all nodes have the same position in the log. Returns `None` while a node waits
-/// for its disk, or if Raft keeps the log, because Raft has its own checks.
+/// Returns whether all running nodes have the same position in the log. Returns `None` while a node
+/// waits for its disk, so such a state neither needs a recovery nor completes one. Always returns
+/// `None` if Raft keeps the log, which turns *Copies Catch Up* off: Raft has its own checks.
 fn are_in_sync(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Option<bool> {
     // `log=1` replicates the log by Raft. With `log=0`, only n1 keeps it.
     let is_raft = model.bounds().setting(Mvcc::SETTINGS, LOG.name) > 0;

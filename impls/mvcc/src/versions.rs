@@ -1,4 +1,12 @@
-//! The store: the versions of every key, each with the commit that wrote it.
+//! The replicated store of the system `mvcc`: the versions of every key, with snapshot isolation.
+//!
+//! Commits are numbered from 1, and each version has the number of the commit that wrote it. A
+//! *snapshot* is a commit number too, and sees each key's newest version up to that number. If key
+//! 1 has versions from commits 2 and 5, a transaction with the snapshot 4 reads the first. If it
+//! also writes key 1, it is aborted, because commit 5 wrote the key first.
+//!
+//! A *vacuum* deletes the versions that only old snapshots can see. `bug` is the name of the seeded
+//! bug that is turned on, and `None` in a correct store.
 
 use std::collections::BTreeMap;
 
@@ -44,8 +52,11 @@ pub enum StoreResult {
 /// The versions of every key, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Versions {
+    /// The number of the last commit.
     now: u64,
+    /// The oldest snapshot whose versions are all still there.
     vacuumed: u64,
+    /// Each key's values, with the commits that wrote them.
     keys: BTreeMap<Key, Vec<(u64, Value)>>,
 }
 
@@ -62,6 +73,7 @@ impl Versions {
 
     /// Returns a key with a version that no snapshot from the commit `oldest` on can see.
     pub(crate) fn key_with_garbage(&self, oldest: u64) -> Option<Key> {
+        // The oldest version is garbage if even `oldest` sees the second one.
         let is_overwritten = |versions: &[(u64, Value)]| {
             versions
                 .get(1)
@@ -73,8 +85,8 @@ impl Versions {
 
     fn value_at(&self, key: Key, commit: u64) -> Option<&Value> {
         let versions = self.keys.get(&key)?.iter().rev();
-        let mut seen = versions.skip_while(|(written, _)| *written > commit);
-        seen.next().map(|(_, value)| value)
+        let mut visible = versions.skip_while(|(written, _)| *written > commit);
+        visible.next().map(|(_, value)| value)
     }
 
     /// The results and writes of a transaction on the snapshot after the commit `begun`.
@@ -89,11 +101,11 @@ impl Versions {
         bug: Option<&str>,
     ) -> Result<(Vec<OpResult>, Writes), String> {
         let first = operations.first().map(Operation::key);
-        let sees = |key| match bug {
+        let snapshot_of = |key| match bug {
             Some("snapshot-per-key") if Some(key) != first => self.now,
             _ => begun,
         };
-        let ran = run(operations, |key| self.value_at(key, sees(key)));
+        let ran = run(operations, |key| self.value_at(key, snapshot_of(key)));
         ran.map_err(|reason| reason.to_string())
     }
 
@@ -111,22 +123,23 @@ impl Versions {
         }
     }
 
+    /// Runs a transaction on the snapshot `begun`, and commits its writes unless they conflict.
     fn commit(&mut self, begun: u64, operations: &[Operation], bug: Option<&str>) -> StoreResult {
         if begun < self.vacuumed && bug != Some("vacuums-what-is-read") {
             return StoreResult::Aborted(TOO_OLD.to_owned());
         }
-        let (seen, writes) = match self.run(operations, begun, bug) {
+        let (results, writes) = match self.run(operations, begun, bug) {
             Ok(ran) => ran,
             Err(why) => return StoreResult::Aborted(why),
         };
         // The number of written keys that the check for conflicts skips. Only a seeded bug skips
         // any.
-        let unseen = match bug {
+        let unchecked = match bug {
             Some("looks-at-one-key") => writes.len().saturating_sub(1),
             _ => 0,
         };
         // The first committer wins: look for a key that was written after the snapshot.
-        let overwritten = writes.keys().skip(unseen).find(|key| {
+        let overwritten = writes.keys().skip(unchecked).find(|key| {
             let last = self.keys.get(key).and_then(|versions| versions.last());
             last.is_some_and(|(written, _)| *written > begun)
         });
@@ -136,7 +149,7 @@ impl Versions {
                 if let Ok((_, writes)) = self.run(operations, self.now, bug) {
                     self.write(writes);
                 }
-                return StoreResult::Committed(seen);
+                return StoreResult::Committed(results);
             }
             (Some(key), _) => {
                 return StoreResult::Aborted(format!("another transaction wrote key {key} first"));
@@ -145,7 +158,7 @@ impl Versions {
         if !writes.is_empty() {
             self.write(writes);
         }
-        StoreResult::Committed(seen)
+        StoreResult::Committed(results)
     }
 
     fn write(&mut self, writes: Writes) {
@@ -160,9 +173,9 @@ impl Versions {
         self.vacuumed = self.vacuumed.max(oldest);
         for versions in self.keys.values_mut() {
             let later = |(written, _): &(u64, Value)| *written > oldest;
-            let seen = versions.iter().position(later).unwrap_or(versions.len());
+            let old_count = versions.iter().position(later).unwrap_or(versions.len());
             // Keep the last version up to `oldest`, which that snapshot still sees.
-            versions.drain(..seen.saturating_sub(1));
+            versions.drain(..old_count.saturating_sub(1));
         }
     }
 }

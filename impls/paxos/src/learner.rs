@@ -5,7 +5,8 @@
 //! the decision, because a ballot has only one value per slot. Values of lower ballots may differ.
 //!
 //! A node that missed decisions fetches them from the leader, which proposes them again in its own
-//! ballot. So the node accepts them, and they are durable.
+//! ballot. The node accepts them like any other proposal, which puts them on its disk, and the rule
+//! above then applies to them.
 //!
 //! If those slots are compacted, the node gets a snapshot instead, one chunk for each fetch.
 //!
@@ -17,20 +18,22 @@ use tribunal_machine::machine::{Gate, NodeId};
 use tribunal_machine::object::Answer;
 
 impl Paxos {
-    /// Applies the slots up to `decided`, as far as their values are of the leader's ballot. A
-    /// value of a lower ballot may differ from the decision.
-    pub(super) fn learn(&mut self, ballot: Ballot, decided: Slot, step: &mut Step<'_>) {
+    /// Handles the news that the leader of `ballot` has decided all slots up to `leader_decided`.
+    /// Applies them as far as this node's values are of that ballot. A value of a lower ballot may
+    /// differ from the decision.
+    pub(super) fn learn(&mut self, ballot: Ballot, leader_decided: Slot, step: &mut Step<'_>) {
         let trusts_any_ballot = step.config.breaks(Wrong::SyncFromStaleAcceptedIndex);
-        while self.decided < decided
+        while self.decided < leader_decided
             && let Some(accepted) = self.log.get(self.decided + 1)
             && (accepted.ballot == ballot || trusts_any_ballot)
         {
             self.apply_next(step.config);
         }
 
-        let known = self.decided;
+        let last_decided = self.decided;
         // `arriving` is a partly received snapshot. It is useless if it ends at a decided slot.
-        self.arriving.take_if(|arriving| *arriving.head() <= known);
+        self.arriving
+            .take_if(|arriving| *arriving.head() <= last_decided);
         self.compact_if_long(step);
     }
 
@@ -56,20 +59,22 @@ impl Paxos {
         self.store.call(&call, slot, config.sessions_max)
     }
 
+    /// Follows the leader, learns its decisions, and asks for those that this node lacks.
     pub(super) fn on_heartbeat(
         &mut self,
         from: NodeId,
         ballot: Ballot,
-        decided: Slot,
+        leader_decided: Slot,
         lease: Option<Lease>,
         step: &mut Step<'_>,
     ) {
         self.on_leader_contact(from, ballot, step);
-        self.learn(ballot, decided, step);
+        self.learn(ballot, leader_decided, step);
 
         // Decided values are not proposed again unless a node asks (PMS §2.3). Do not ask while the
-        // reply to the previous fetch may still be on its way.
-        let must_ask = !self.awaits_answer() && self.decided < decided;
+        // reply to the previous fetch may still be on its way. `awaits_answer` also counts this
+        // heartbeat towards the end of that wait.
+        let must_ask = !self.awaits_answer() && self.decided < leader_decided;
         if must_ask && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
             self.fetch_from(from, step);
         }

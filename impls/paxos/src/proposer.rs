@@ -9,15 +9,29 @@
 //! last decision, so that a new leader has few to fill. Slots are decided in any order, and applied
 //! in the order of their numbers.
 //!
+//! The file follows the life of a leader:
+//!
+//! 1. `on_election_timeout` calls `prepare`. `on_promise` collects the promises, and
+//!    `lead_if_promised` counts them.
+//! 2. `become_leader` puts the reported values into a *backlog*, which is proposed first.
+//! 3. `enqueue` takes the commands of clients, and `fill_window` proposes them. `on_accepted`
+//!    collects the acknowledgements, and `apply_chosen` answers the clients.
+//! 4. `on_heartbeat_timeout` repeats lost proposals, and renews the lease.
+//! 5. `on_quorum_timeout` or `on_refused` ends the leadership.
+//!
+//! Messages are limited in their *weight*, which is about their size in bytes. So a long promise or
+//! backlog is sent in several *pages*.
+//!
 //! The proposer is also an acceptor, and counts towards its own quorums only once its promise or
-//! value is on its disk. A `Step` collects the writes of the current input: `step.promises` and
-//! `step.slots` say what they contain. They then wait in `self.outstanding` until the disk confirms
-//! them. A message with `Gate::Durable` leaves only after that, and one with `Gate::Now` at once.
+//! value is on its disk. A `Step` collects the writes of the current input: `step.promises` is true
+//! if they include the promise, and `step.slots` has the slots that they cover. The writes then
+//! wait in `self.outstanding` until the disk confirms them. A message with `Gate::Durable` leaves
+//! only after that, and one with `Gate::Now` at once.
 //!
 //! With leases, followers promise no other node's ballot for a while. `excludes_rivals` is true
 //! while that keeps every other node from leading.
 //!
-//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on.
+//! `config.breaks` and `config.has_bug` are true only if that deliberate bug is turned on.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -35,10 +49,12 @@ use tribunal_machine::weight::Weigh;
 /// The state of a node in phase 1, which collects promises.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PrepareState {
+    /// The other nodes whose whole promise has arrived.
     pub(super) promised_by: BTreeSet<NodeId>,
     /// For each slot, the reported value with the highest ballot.
     pub(super) reported: BTreeMap<Slot, Accepted>,
-    /// The last slot that any promise has only in a snapshot, and the node that has the snapshot.
+    /// The highest slot up to which any of these nodes, or this one, has replaced its log by a
+    /// snapshot, and that node.
     pub(super) compacted: (Slot, NodeId),
 }
 
@@ -58,22 +74,24 @@ pub(super) struct Leadership {
     /// `HashedIfSet` is a plain wrapper, hence `.0`. It leaves a default value out of the node's
     /// hash, so that the hashes that earlier releases have recorded still match.
     backlog: HashedIfSet<VecDeque<Command>>,
-    /// For each acceptor that was sent a long repeated proposal, the number of heartbeats until the
-    /// next repetition.
+    /// For each acceptor, the number of heartbeats at which `propose_again` still skips it. See
+    /// `rest_after_repeating`.
     rests: HashedIfSet<BTreeMap<NodeId, u64>>,
     /// The nodes that have replied since the last [`Timer::Quorum`].
     pub(super) heard: BTreeSet<NodeId>,
     /// The end of the lease that each node has granted, by this node's clock.
     pub(super) leases: Map<NodeId, u64>,
     /// True if the last [`Timer::Quorum`] found no quorum, so that only a lease keeps the leader in
-    /// office.
+    /// office. `extend_lease` then stops renewing that lease.
     pub(super) has_lost_quorum: HashedIfSet<bool>,
 }
 
+/// A slot whose proposal is not applied yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OpenSlot {
     /// The other nodes that have accepted the proposal.
     pub(super) accepted_by: BTreeSet<NodeId>,
+    /// The request to answer once the slot is applied; `None` for a value from the backlog.
     asked_by: Option<RequestId>,
 }
 
@@ -115,9 +133,9 @@ impl Paxos {
             round: highest + 1,
             node: config.id,
         };
-        // A leader with a lease gets here if its ballot was refused. Its rivals are still excluded,
-        // so it should outlast further refusals too. `follow` clears the lease, so carry its end
-        // into the new ballot.
+        // `on_refused` sends a leader here while its lease keeps all rivals from leading. If the
+        // new ballot is refused too, the node should try again for as long as that lease lasts. But
+        // `follow`, which promises the ballot, forgets the lease. So save its end first.
         let lease_end = self.lease_to_carry(step);
         self.follow(ballot, step);
         self.carried_lease.0 = lease_end;
@@ -134,13 +152,16 @@ impl Paxos {
             reported: self.accepted_from(from, usize::MAX),
             compacted: (self.log.base(), config.id),
         });
+        // `lead_if_promised` runs after each reply, and once this node's own promise is durable.
         step.send_peers(&Message::Prepare { ballot, from }, Gate::Durable);
     }
 
-    /// Handles a promise (phase 1b), or one *page* of it: a long promise comes in several messages.
+    /// Handles a promise (phase 1b), or one page of it. This node asks for each further page with
+    /// another prepare, from the slot after the page.
+    ///
     /// `base` is the last slot that the sender has compacted, or `MORE_PAGES` if another page
-    /// follows. Such impossible slots stand in for flags, because the released messages cannot get
-    /// new fields.
+    /// follows. `MORE_PAGES` and `STILL_PREPARING` are impossible slot numbers. They serve as
+    /// flags, because the format of the released messages cannot get new fields.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -184,8 +205,11 @@ impl Paxos {
             // from the slot `STILL_PREPARING` asks for nothing, and only restarts their timers.
             if step.config.is_slow_page(weight) {
                 for node in &preparing.promised_by {
-                    let from = STILL_PREPARING;
-                    step.outputs.send(*node, Message::Prepare { ballot, from });
+                    let keep_waiting = Message::Prepare {
+                        ballot,
+                        from: STILL_PREPARING,
+                    };
+                    step.outputs.send(*node, keep_waiting);
                 }
             }
             return;
@@ -218,7 +242,8 @@ impl Paxos {
             return;
         }
 
-        // No promise reports the slots in a snapshot, although they are decided.
+        // No promise reports the slots in a snapshot, although they are decided. This node would
+        // take them for empty, and fill them with other values. So fetch the snapshot first.
         let (compacted, holder) = preparing.compacted;
         let is_behind = compacted > self.decided;
         if is_behind && !config.breaks(Wrong::CompactedSlotsTakenForEmpty) {
@@ -359,7 +384,7 @@ impl Paxos {
         let accept = self.accept_message(first, values);
         step.send_peers(&accept, Gate::Now);
 
-        // Nothing can be decided before a disk or an acceptor has answered.
+        // A correct leader can decide nothing yet, because no disk and no acceptor has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.apply_chosen(step);
         }
@@ -472,10 +497,11 @@ impl Paxos {
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
 
-    /// Sends an acceptor all proposals that it has not accepted, from the first open slot on.
+    /// Sends an acceptor the open proposals again, from the first that it has not accepted, and as
+    /// many as fit into one message.
     fn propose_again(&mut self, to: NodeId, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
-        // After a long repetition, skip this acceptor for some heartbeats.
+        // Skip a resting acceptor, and count its rest down. The entry is gone after the last skip.
         if let Some(rest) = leadership.rests.0.remove(&to) {
             leadership
                 .rests
@@ -495,11 +521,12 @@ impl Paxos {
         }
     }
 
-    /// Pauses the repetitions to `to` after a message of this weight. Repeating a long message at
-    /// each heartbeat would fill a slow link with copies.
+    /// Pauses the repetitions to `to` after a large message, because repeating that at each
+    /// heartbeat would fill a slow link with copies. The pause has one heartbeat for every
+    /// `repeated_bytes` of the message's weight.
     fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
         // Earlier releases repeated every long message at each heartbeat, whether a fetch or a
-        // proposal. `FETCHES_BLINDLY` restores both.
+        // proposal. `FETCHES_BLINDLY` restores both, to replay the traces of those releases.
         let allowed = step.config.repeated_bytes();
         if let Role::Leader(leadership) = &mut self.role
             && weight > allowed
@@ -528,7 +555,8 @@ impl Paxos {
             leadership.heard.insert(from);
         }
 
-        // The lease counts from the request: the follower cannot have granted it earlier.
+        // Count the lease from the time at which this node asked for it. The follower began to
+        // count later, so it is still bound when the lease ends here.
         if let Some(mut lease) = lease {
             if step.config.breaks(Wrong::LeaseCountedFromAnswer) {
                 lease.asked = step.clock.0;
@@ -546,10 +574,10 @@ impl Paxos {
         };
         let mut heard = std::mem::take(&mut leadership.heard);
         heard.insert(step.config.id);
-        let is_heard = step.config.quorums.is_quorum(Phase::Two, &heard);
-        leadership.has_lost_quorum.0 = !is_heard && !step.config.has_bug(RENEWS_LEASE);
+        let has_heard_quorum = step.config.quorums.is_quorum(Phase::Two, &heard);
+        leadership.has_lost_quorum.0 = !has_heard_quorum && !step.config.has_bug(RENEWS_LEASE);
 
-        if is_heard || self.excludes_rivals(step.config, step.clock) {
+        if has_heard_quorum || self.excludes_rivals(step.config, step.clock) {
             step.outputs.set_timer(Timer::Quorum, Span::Election);
         } else {
             self.stop_leading(step);

@@ -132,16 +132,16 @@ impl ServerMachine for Paxos {
 
     /// Stores the quorum rule, which must not change: a value that one quorum has chosen may be
     /// missing from every quorum of another kind.
-    fn stored_settings(role: &NodeConfig, _: &Config) -> Vec<(&'static str, String)> {
-        let quorums = role.settings.get(QUORUMS).unwrap_or("majority");
+    fn stored_settings(options: &NodeConfig, _: &Config) -> Vec<(&'static str, String)> {
+        let quorums = options.settings.get(QUORUMS).unwrap_or("majority");
         vec![(QUORUMS, quorums.to_owned())]
     }
 
-    /// Builds the protocol's configuration from `role`, the options with which this node was
+    /// Builds the protocol's configuration from the options with which this node was
     /// started.
-    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
-        let settings = &role.settings;
-        let members: BTreeSet<NodeId> = all_nodes(role).collect();
+    fn config(options: &NodeConfig) -> Result<Config, ConfigError> {
+        let settings = &options.settings;
+        let members: BTreeSet<NodeId> = all_nodes(options).collect();
         let rule = match settings.get(QUORUMS) {
             None => Rule::Majority,
             Some(text) => parse_quorums(text, &members).ok_or_else(|| {
@@ -154,7 +154,7 @@ impl ServerMachine for Paxos {
         };
         let quorums = Quorums::new(members, rule);
         let quorums = quorums.map_err(|why| ConfigError::Setting(format!("{QUORUMS}: {why}")))?;
-        let mut config = Config::new(role.node, quorums);
+        let mut config = Config::new(options.node, quorums);
         config.window = settings.count(WINDOW)?.unwrap_or(config.window);
         config.lease = settings.count(LEASE)?;
         if let Some(lease) = config.lease.filter(|lease| *lease <= margin(*lease)) {
@@ -166,15 +166,15 @@ impl ServerMachine for Paxos {
         }
         let check_quorum = settings.switch(CHECK_QUORUM)?;
         config.check_quorum = check_quorum.unwrap_or(config.check_quorum);
-        if let Some((after, keep)) = role.compaction.lengths() {
+        if let Some((after, keep)) = options.compaction.lengths() {
             config.compact_after = Some(after);
             config.compact_keep = keep;
         }
 
-        match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
+        match LaterBug::named(LATER_BUGS, options.bug.as_deref()) {
             Some(bug) => Self::restore_bug(&mut config, bug),
             // Any other seeded bug is a variant of `Wrong`.
-            None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
+            None => config.bug = wrong_version(options, BUGS, Wrong::named)?,
         }
         Ok(config)
     }
@@ -186,7 +186,8 @@ impl ServerMachine for Paxos {
     }
 }
 
-/// Parses the setting `quorums`, such as `counts:4,2`.
+/// Parses the setting `quorums`, such as `counts:4,2`. `one` and `two` are the quorums of the two
+/// phases.
 fn parse_quorums(text: &str, members: &BTreeSet<NodeId>) -> Option<Rule> {
     let pair = |text: &str| -> Option<(u64, u64)> {
         let (one, two) = text.split_once(',')?;

@@ -8,16 +8,20 @@
 //! A node that needs deleted slots fetches the snapshot chunk by chunk. It requests each chunk
 //! itself, so that no other node has to track its progress.
 //!
-//! A store is *large* if its snapshot needs several messages. Taking that snapshot then takes many
-//! steps too ([`compaction`]), and two things differ:
+//! For example, a node has decided the slots up to 10, and compacts with `keep` = 2. Its snapshot
+//! then has the head 10, and its log has the base 8 and the slots 9 and 10.
 //!
+//! A store is *large* if its snapshot needs several messages. Three things then differ:
+//!
+//! - The node copies the store a little in each step ([`compaction`]), in `compact_gradually`.
 //! - The sender keeps the slots that follow a snapshot in transfer. Otherwise, the receiver would
 //!   need the next snapshot, and never reach the log.
 //! - The record on disk is only a *recipe*. It refers to the log, whose calls are replayed on the
 //!   previous snapshot to build the data.
 //!
-//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. The second
-//! tests flags in the upper bits of `compact_keep`, which `unmarked` removes.
+//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. Some bugs
+//! are stored as flags in the upper bits of the setting `compact_keep`. So `unmarked(compact_keep)`
+//! is the real number of slots to keep.
 
 use std::sync::Arc;
 
@@ -37,13 +41,13 @@ pub type Chunk = snapshot::Chunk<Slot>;
 pub(super) type Arriving = snapshot::Arriving<Slot>;
 
 impl Paxos {
+    /// Handles an operator's request to compact the whole log.
     pub(super) fn on_compact(&mut self, id: RequestId, step: &mut Step<'_>) {
-        // The base is the last deleted slot. If no later slot is decided, there is nothing to
-        // compact.
         let outcome = if self.decided == self.log.base() {
             Outcome::Never("nothing was decided since the last time".into())
         } else {
-            self.compact(0, step);
+            let keep = 0;
+            self.compact(keep, step);
             Outcome::Ok(Answer::Done)
         };
         step.answer(id, outcome);
@@ -61,19 +65,21 @@ impl Paxos {
         }
     }
 
-    /// Returns whether snapshots are taken over many steps. With a seeded bug they never are. A
-    /// recipe replays the log correctly, so the snapshot on disk would differ from a store that the
-    /// bug has corrupted.
+    /// Returns whether snapshots are taken over many steps, which is so for a large store.
+    ///
+    /// A seeded bug turns that off, because it may corrupt the store in memory. A recipe replays
+    /// the log correctly, so the snapshot on disk would then differ from the one in memory.
     fn compacts_gradually(&self, config: &Config) -> bool {
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
         is_correct && compaction::is_large_within(&self.store, config.limits())
     }
 
-    /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
-    /// store in each call.
+    /// Copies a little of the store in each call, and compacts the log once the copy is complete. A
+    /// new copy begins when the slots since the previous snapshot are about as large as that
+    /// snapshot, and number at least `compact_after`.
     fn compact_gradually(&mut self, compact_after: u64, step: &mut Step<'_>) {
-        let due = compact_after.max(compaction::weight_in_entries(&self.snapshot));
-        if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
+        let slots_per_snapshot = compact_after.max(compaction::weight_in_entries(&self.snapshot));
+        if self.decided - self.snapshot.head >= slots_per_snapshot && !self.compactor.is_busy() {
             self.compactor.begin(self.decided, &self.store);
         }
         let limits = step.config.limits();
@@ -85,13 +91,17 @@ impl Paxos {
         // is still further behind is slower than the writes, or has stopped fetching.
         let (config, head) = (step.config, snapshot.head);
         let kept_max = KEPT_PER_SNAPSHOT * compaction::weight_in_entries(&snapshot);
-        let earliest = head.saturating_sub(kept_max).max(self.log.base());
-        // `fetching` has, for each fetching node, the slot after which it needs the log.
+        let lowest_base = head.saturating_sub(kept_max).max(self.log.base());
+        // `fetching` has, for each fetching node, the slot after which it needs the log. Its
+        // wrapper only affects hashing.
         let needs_log_after = &mut self.fetching.0;
-        needs_log_after.retain(|_, after| *after >= earliest);
+        needs_log_after.retain(|_, after| *after >= lowest_base);
 
-        let usual = head.saturating_sub(unmarked(config.compact_keep));
-        let base = needs_log_after.values().copied().fold(usual, Slot::min);
+        let usual_base = head.saturating_sub(unmarked(config.compact_keep));
+        let base = needs_log_after
+            .values()
+            .copied()
+            .fold(usual_base, Slot::min);
         let base = base.max(self.log.base());
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
@@ -105,10 +115,10 @@ impl Paxos {
     /// Notes which slots `node` will need, after it has asked for the slots from `next` on.
     pub(super) fn note_fetch(&mut self, node: NodeId, next: Slot, config: &Config) {
         if self.compacts_gradually(config) {
-            // `lent` has the snapshot that the node is fetching, if any. It will then need the
-            // slots after that snapshot, whatever `next` is.
-            let lent = self.lent.get(&node).map(|lent| lent.head);
-            let after = lent.unwrap_or(next.saturating_sub(1));
+            // `lent` has the snapshot that each node is fetching from this one. Such a node will
+            // need the slots after that snapshot, whatever `next` is.
+            let lent_head = self.lent.get(&node).map(|lent| lent.head);
+            let after = lent_head.unwrap_or(next.saturating_sub(1));
             self.fetching.0.insert(node, after);
         }
     }
@@ -140,7 +150,8 @@ impl Paxos {
         arrived: Option<(Slot, u64)>,
         step: &mut Step<'_>,
     ) {
-        // Keep this snapshot until the receiver has all of it, because this node may compact often.
+        // Keep this snapshot in `lent` until the receiver has all of it. Otherwise each compaction
+        // here would restart the transfer.
         let lent = self.lent.get_or_insert_with(to, || self.snapshot.clone());
         let offset = match arrived {
             Some((head, count)) if head == lent.head => count,
@@ -162,6 +173,7 @@ impl Paxos {
         self.arriving.as_ref().map(|it| (*it.head(), it.count()))
     }
 
+    /// Handles a chunk. Installs the snapshot if that completes it, and asks for what comes next.
     pub(super) fn on_install(&mut self, from: NodeId, chunk: Chunk, step: &mut Step<'_>) {
         // A late snapshot would undo decisions that this node has applied.
         if chunk.head <= self.decided && !step.config.breaks(Wrong::OldSnapshotInstalled) {
@@ -173,7 +185,8 @@ impl Paxos {
         }
 
         let before = self.arrived();
-        // The next chunk is probably as long as this one, so allow it time before asking again.
+        // The next chunk is probably as large as this one. Allow for its transfer time before the
+        // request for it is repeated.
         self.expect_answer_like(chunk.parts.weight(), step.config);
         let may_mix_snapshots = false;
         if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, may_mix_snapshots) {

@@ -39,8 +39,9 @@ impl Raft {
         if !self.may_campaign(step.config) {
             return;
         }
-        // A sole voter has no other node to ask for a pre-vote.
-        if !step.config.pre_vote || self.is_majority_with([], step.config) {
+        // A sole voter is a majority by itself, and has no other node to ask for a pre-vote.
+        let no_other_nodes = [];
+        if !step.config.pre_vote || self.is_majority_with(no_other_nodes, step.config) {
             return self.campaign(step);
         }
 
@@ -177,6 +178,7 @@ impl Raft {
         // A repeated vote needs no new persist, and does not restart the timer.
         if granted && self.vote.is_none() {
             self.vote = Some(from);
+            // This makes the step persist the term and the vote.
             step.vote_changed = true;
             step.outputs.set_timer(Timer::Election, Span::Election);
         }

@@ -14,10 +14,10 @@
 //! model checker, simulator or server that runs the state machine.
 //!
 //! ```text
-//!              timeout             majority would       majority
-//!   Follower ----------> Pre-cand. ------------> Candidate ------> Leader
-//!      ^ ^__________________|_______________________|                |
-//!      |_________ higher term, or silent majority ___________________|
+//!   Follower --election timeout--> PreCandidate --a majority would vote for it--> Candidate
+//!   Candidate --a majority has voted for it--> Leader
+//!   any role --sees a higher term--> Follower
+//!   Leader --has not heard from a majority for too long--> Follower
 //! ```
 //!
 //! # Start here
@@ -38,6 +38,20 @@
 //! assert_eq!(report.verdict, Verdict::Valid);
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
+//!
+//! # The source
+//!
+//! `lib.rs` has a node's state, its recovery, and `Raft::step`, which passes each input to a
+//! handler. A handler collects its records and outputs in a `Step`, and `Raft::finish` passes them
+//! to the host. The handlers are in these modules:
+//!
+//! | module | content |
+//! |---|---|
+//! | `election`, `transfer` | pre-votes, votes, and leadership transfers |
+//! | `replication`, `flow` | appends and commitment; how much a leader sends, and when |
+//! | `clients`, `reads` | requests and their execution; reads without the log |
+//! | `snapshot` | compaction, and sending snapshots |
+//! | `membership`, `roster` | changes of the members; the addresses of added nodes |
 //!
 //! # The model
 //!
@@ -77,10 +91,10 @@
 //!
 //! # After the faults
 //!
-//! A simulation is one random execution of the model. At its end, *Nothing Is Left Behind* requires
-//! that every healed member has caught up with the leader. With `check-quorum`, no node that is cut
-//! off may still lead. The search `left-behind` checks this from every state, with all nodes
-//! healed.
+//! A simulation is one random execution of the model. At its end, faults stop, and the links of all
+//! or some nodes are healed. *Nothing Is Left Behind* then requires that every healed member
+//! catches up with the leader. With `check-quorum`, no node that is still cut off may lead. The
+//! predefined search `left-behind` checks the same from each of its states, with all nodes healed.
 
 mod bugs;
 mod clients;
@@ -155,7 +169,7 @@ pub struct Config {
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
-    /// The number of sessions that are open from the start.
+    /// The number of client sessions that are open from the start, without a command in the log.
     pub sessions_founding: u64,
     /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
@@ -283,6 +297,7 @@ pub struct Raft {
     snapshot: Arc<Snapshot>,
     /// Copies a large store into a new snapshot, a few keys in each step.
     compactor: Compactor<Head>,
+    /// The membership at the snapshot, and the later ones in the log.
     memberships: Memberships,
     /// The latest *roster* in the log, once a node has been added with its address. A membership
     /// only names nodes. A roster has the addresses of added nodes, and the cluster's first
@@ -293,7 +308,8 @@ pub struct Raft {
     roster: HashedIfSet<Option<Arc<Roster>>>,
     /// The snapshot that this node is receiving from a leader.
     arriving: Option<Arriving>,
-    /// The persists that are not yet durable, oldest first.
+    /// The persists that are not yet durable, oldest first. A node counts its own vote or entry
+    /// towards a majority only once no such persist has it.
     outstanding: Vec<PendingPersist>,
     /// Used only by the seeded bug `AckAboveDurableIndex`: the durable end of the log before a
     /// truncation, until the log grows past it. Otherwise 0.
@@ -301,6 +317,7 @@ pub struct Raft {
     /// All entries up to this index are committed, and applied to `store`.
     commit: u64,
     store: Store,
+    /// The leader of `term`, if this node knows it.
     leader: Option<NodeId>,
     role: Role,
 }
@@ -333,9 +350,12 @@ struct Leadership {
     /// The number of the latest round of heartbeats that checks whether this node still leads. A
     /// read waits until a majority has answered a round that began after the read arrived.
     round: u64,
+    /// The reads that are not answered yet.
     reads: Vec<WaitingRead>,
-    /// The followers that have replied since the last expiry of [`Timer::Quorum`].
+    /// The roll call of `check_quorum`: the followers that have replied since the last expiry of
+    /// [`Timer::Quorum`].
     roll: ActivityTracker,
+    /// The leadership transfer that is under way.
     transfer: Option<Transfer>,
 }
 
@@ -414,6 +434,8 @@ impl Raft {
         }
     }
 
+    /// Returns the node's status for the host, in the terms that all protocols share. `view` adds
+    /// the members.
     fn view_without_members(&self) -> View {
         View {
             epoch: self.term,
@@ -484,11 +506,15 @@ impl Raft {
             step.records.insert(0, Record::Vote { term, vote });
         }
 
-        let vote = step.vote_changed;
+        let changes_vote = step.vote_changed;
+        // Close the last persist, which is the only one unless a seeded bug has split it.
         step.split_persist();
         // Track each persist until the host reports it as durable.
         for (log_from, records) in step.persists {
-            self.outstanding.push(PendingPersist { vote, log_from });
+            self.outstanding.push(PendingPersist {
+                vote: changes_vote,
+                log_from,
+            });
             outputs.persist(records);
         }
         outputs.append(step.outputs);
@@ -565,8 +591,9 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Responds to a client without waiting for this node's disk: a quorum has the entry, and a
-    /// refusal promises nothing.
+    /// Responds to a client without waiting for this node's disk. A result rests only on committed
+    /// entries, which a majority already has on disk. A refusal promises nothing that a crash could
+    /// undo.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
         self.outputs.answer(id, outcome, Gate::Now);
     }
@@ -656,6 +683,8 @@ impl Machine for Raft {
         self.finish(step, outputs);
     }
 
+    /// Drops the oldest persists from the list. A search also calls this as a shortcut, where
+    /// `on_persisted` would do nothing more.
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }
@@ -668,10 +697,13 @@ impl Machine for Raft {
         roster::latest_roster(&durable.snapshot, &durable.log)
     }
 
-    /// Tells the host how to treat a node that starts with an empty data folder. The node may have
-    /// lost its votes and entries. Its peers notice such a loss and refuse the node, so it cannot
-    /// reach a majority. But a sole voter needs no peer, and would answer from its empty store. So
-    /// its host refuses clients until a peer, if it has any, has accepted the node.
+    /// Tells the host how to treat a node that starts with an empty data folder.
+    ///
+    /// The node may have lost its votes and entries. Its peers notice such a loss and refuse the
+    /// node, so it cannot reach a majority. But a node that is configured as the sole voter is a
+    /// majority by itself, and would answer from its empty store. The cluster may have grown since
+    /// its first start. So if the host knows of any peers, it refuses clients until one of them has
+    /// accepted the node.
     fn folder_guard(config: &Config) -> FolderGuard {
         let is_sole_voter = config.voters.iter().eq([&config.id]);
         FolderGuard::for_node(is_sole_voter)

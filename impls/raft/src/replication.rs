@@ -11,7 +11,8 @@
 //! `Gate::Durable` waits for all earlier persists, and one with `Gate::Now` does not.
 //!
 //! Each follower has at most one append with entries in flight. The next append carries all entries
-//! that have arrived since, up to a limit. A heartbeat reveals lost messages (`flow.rs`).
+//! that have arrived since, up to a limit. If an append or its reply is lost, the follower's reply
+//! to a later heartbeat shows that, and the leader goes on from there (`flow.rs`).
 //!
 //! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on. To
 //! read the correct protocol, take them as false.
@@ -182,11 +183,14 @@ impl Raft {
         }
 
         self.send_heartbeats(step);
+        // If a large chunk of a snapshot is in flight, ask whether it has arrived.
         self.probe_chunks(step);
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
 
-    /// Handles a leader's append (§5.3, Figure 2). Returns the reply, if there is one.
+    /// Handles a leader's append (§5.3, Figure 2). `previous` has the paper's `prevLogIndex` and
+    /// `prevLogTerm`. Returns the reply, if there is one. A rejection repeats the index of
+    /// `previous`, and suggests the index that the leader should try `next`.
     pub(super) fn on_append(
         &mut self,
         from: NodeId,
@@ -281,16 +285,16 @@ impl Raft {
     /// Stores entries that passed the consistency check, commits, and returns the acknowledgement.
     fn accept_entries(
         &mut self,
-        previous: u64,
+        previous_index: u64,
         entries: &[Entry],
         leader_commit: u64,
         step: &mut Step<'_>,
     ) -> AppendResult {
-        self.store_entries(previous, entries, step);
+        self.store_entries(previous_index, entries, step);
 
         // Beyond the entries of this append, the log may still have entries of another leader. So a
         // follower commits and acknowledges only up to here (§5.3, "index of last new entry").
-        let last_new = previous + entries.len() as u64;
+        let last_new = previous_index + entries.len() as u64;
 
         let mut commit = leader_commit.min(last_new);
         if step.config.breaks(Wrong::CommitPastMatchedPrefix) {
@@ -313,6 +317,8 @@ impl Raft {
         }
     }
 
+    /// Sends the result of `on_append` to the leader. `round` is the number that the append
+    /// carried.
     pub(super) fn answer_append(
         &mut self,
         to: NodeId,
@@ -337,11 +343,12 @@ impl Raft {
         step.outputs.send_gated(to, reply, gate);
     }
 
-    /// Returns whether the acknowledged index was durable before a truncation. Only a seeded bug
-    /// relies on this: the index holds another entry after the truncation.
+    /// Returns whether the acknowledged index was durable before a truncation. Only the seeded bug
+    /// `AckAboveDurableIndex` asks. For example, a follower's log is durable up to 5. A new leader
+    /// replaces entry 4, and the follower acknowledges the new entry at once, because 4 is below 5.
+    /// `truncate_log_from` remembers that 5 in `stale_durable`, and `extend_log` resets it.
     fn was_durable_before(&self, result: &AppendResult) -> bool {
         match result {
-            // `stale_durable` is the index up to which the log was durable before the truncation.
             AppendResult::Matched(index) => (1..=self.stale_durable).contains(index),
             AppendResult::Rejected { .. } => false,
         }
@@ -360,28 +367,28 @@ impl Raft {
 
     /// Adds the entries that this log lacks. Deletes existing entries only from the first conflict
     /// on, because a late append may end before entries that were acknowledged since (§5.3).
-    fn store_entries(&mut self, previous: u64, entries: &[Entry], step: &mut Step<'_>) {
+    fn store_entries(&mut self, previous_index: u64, entries: &[Entry], step: &mut Step<'_>) {
         if step.config.breaks(Wrong::StaleAppendTruncatesSuffix) {
-            self.truncate_log_from(previous + 1, step);
+            self.truncate_log_from(previous_index + 1, step);
         }
 
-        let known = self.count_known(previous, entries);
+        let known = self.count_known(previous_index, entries);
         let new = &entries[known..];
         if new.is_empty() {
             if step.config.breaks(Wrong::TruncateThenRewriteWindow) && !entries.is_empty() {
-                self.truncate_and_rewrite_in_two_persists(previous + 1, step);
+                self.truncate_and_rewrite_in_two_persists(previous_index + 1, step);
             }
             return;
         }
 
-        let first_new = previous + 1 + known as u64;
+        let first_new = previous_index + 1 + known as u64;
         self.truncate_log_from(first_new, step);
         self.extend_log(first_new, new, step);
     }
 
     /// The number of entries at the beginning of an append that this log already has.
-    fn count_known(&self, previous: u64, entries: &[Entry]) -> usize {
-        (previous + 1..)
+    fn count_known(&self, previous_index: u64, entries: &[Entry]) -> usize {
+        (previous_index + 1..)
             .zip(entries)
             .take_while(|(index, entry)| self.log.term_at(*index) == Some(entry.term))
             .count()
@@ -407,6 +414,7 @@ impl Raft {
         self.reread_roster();
     }
 
+    /// Appends entries, the first of which has the index `first`, and persists them.
     fn extend_log(&mut self, first: u64, entries: &[Entry], step: &mut Step<'_>) {
         for (index, entry) in (first..).zip(entries) {
             self.memberships.record(index, &entry.command);
@@ -432,6 +440,7 @@ impl Raft {
         step.persist_log(index, Record::Append(again));
     }
 
+    /// Handles a follower's reply at the leader: notes its progress, commits, and sends it more.
     pub(super) fn on_append_reply(
         &mut self,
         from: NodeId,
@@ -453,9 +462,10 @@ impl Raft {
         self.send_missing(from, step);
         self.answer_reads(step);
 
-        // In a leadership transfer, only a reply of the target triggers the order to take over,
-        // because it shows that the target is up. `ORDERS_BLINDLY` restores the rule of earlier
-        // releases, where any reply did.
+        // In a leadership transfer, the leader tells the target to start an election once it has
+        // caught up. Only a reply of the target itself triggers that, because it shows that the
+        // target is up. `ORDERS_BLINDLY` restores the rule of earlier releases, where any reply
+        // did.
         if self.is_transferring_to(from) || step.config.has_bug(ORDERS_BLINDLY) {
             self.hand_over_if_caught_up(step);
         }

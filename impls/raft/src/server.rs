@@ -2,11 +2,11 @@
 //!
 //! In addition to the requests of [`store`], a node accepts administrative ones:
 //!
-//! | body | request |
-//! |---|---|
-//! | `compact` | this node replaces log entries with a snapshot |
-//! | `reconfigure`, `change` one of `add-learner`, `promote`, `remove`, `node` such as `n3` | the leader changes the members of the cluster; a new node needs its `address` |
-//! | `transfer`, `to` such as `n2` | the leader transfers its role to this node |
+//! | type | fields | effect |
+//! |---|---|---|
+//! | `compact` | | this node replaces log entries with a snapshot |
+//! | `reconfigure` | `change`: `add-learner`, `promote` or `remove`; `node`, such as `n3`; for a new node, its `address` | the leader changes the members of the cluster |
+//! | `transfer` | `to`, such as `n2` | the leader transfers its role to that node |
 //!
 //! The reply to the first two has no fields of its own. After a successful transfer, the old leader
 //! cannot confirm it, so the reply is that the outcome is unknown. The `status` of the nodes shows
@@ -198,8 +198,9 @@ impl ServerMachine for Raft {
         },
     ];
 
-    /// Turns on a bug that was added after `Config` and `Wrong` were released. They cannot get a
-    /// new field or variant, so the bug is a flag in the unused upper bits of `compact_keep`.
+    /// Turns on a bug that was added after `Config` and `Wrong` were released. A new field or
+    /// variant would break users' code, so the bug is a flag in the unused upper bits of
+    /// `compact_keep`.
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
         // The releases with this bug had these limits.
@@ -208,19 +209,19 @@ impl ServerMachine for Raft {
         }
     }
 
-    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
-        let switch = |name| role.settings.switch(name);
-        let mut config = Config::new(role.node, all_nodes(role));
+    fn config(node_config: &NodeConfig) -> Result<Config, ConfigError> {
+        let switch = |name| node_config.settings.switch(name);
+        let mut config = Config::new(node_config.node, all_nodes(node_config));
         config.pre_vote = switch(PRE_VOTE)?.unwrap_or(config.pre_vote);
         config.check_quorum = switch(CHECK_QUORUM)?.unwrap_or(config.check_quorum);
-        if let Some((after, keep)) = role.compaction.lengths() {
+        if let Some((after, keep)) = node_config.compaction.lengths() {
             config.compact_after = Some(after);
             config.compact_keep = keep;
         }
 
-        match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
+        match LaterBug::named(LATER_BUGS, node_config.bug.as_deref()) {
             Some(bug) => Self::restore_bug(&mut config, bug),
-            None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
+            None => config.bug = wrong_version(node_config, BUGS, Wrong::named)?,
         }
         Ok(config)
     }

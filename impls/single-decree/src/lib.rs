@@ -1,6 +1,10 @@
 //! Paxos for a single value (Lamport, "Paxos Made Simple", 2001, §2.2). Every node is an acceptor,
 //! and a proposer while its client wants a value to be chosen.
 //!
+//! A node saves its state with `out.persist`. By default, the messages and responses after that
+//! wait until the state is on disk. A `Gate` says so explicitly: `Durable` waits, and `Now` does
+//! not.
+//!
 //! # Start here
 //!
 //! [`SingleDecree`] is the state machine of a node, and [`Config`] configures it.
@@ -35,7 +39,7 @@ use tribunal_machine::sorted::Map;
 
 pub use self::server::SERVER;
 
-/// A proposal number, unique to its node.
+/// A proposal number: a counter, and the proposer's name, which makes it unique.
 pub type Ballot = (u64, NodeId);
 type Out = Outputs<SingleDecree>;
 
@@ -52,7 +56,8 @@ pub struct Config {
     pub id: NodeId,
     /// All nodes, including this one.
     pub nodes: BTreeSet<NodeId>,
-    /// The gate for sending a promise. A promise is worthless unless it is durable first.
+    /// The gate for sending a promise. A promise is worthless unless it is durable first, so this
+    /// is `Gate::Durable`, except with the seeded bug.
     pub promise: Gate,
 }
 
@@ -100,7 +105,9 @@ enum Proposer {
 pub struct SingleDecree {
     acceptor: Acceptor,
     proposer: Proposer,
+    /// The ballot of the proposer's current attempt.
     ballot: Ballot,
+    /// The request of the waiting client, with the value that it proposes.
     wanted: Option<(RequestId, u64)>,
 }
 
@@ -140,6 +147,8 @@ impl SingleDecree {
         peers.for_each(|peer| out.send(*peer, message.clone()));
     }
 
+    /// Handles a message as an acceptor (the first two cases), or as a proposer (the next two).
+    /// Ignores a message with an outdated ballot.
     fn on_message(&mut self, from: NodeId, message: Message, config: &Config, out: &mut Out) {
         match (message, &mut self.proposer) {
             (Message::Prepare(ballot), _) if ballot > self.acceptor.promised => {
@@ -148,30 +157,38 @@ impl SingleDecree {
                 let promise = Message::Promise(ballot, self.acceptor.accepted);
                 out.send_gated(from, promise, config.promise);
             }
-            (Message::Accept(promised, value), _) if promised >= self.acceptor.promised => {
-                let accepted = Some((promised, value));
-                self.acceptor = Acceptor { promised, accepted };
+            (Message::Accept(ballot, value), _) if ballot >= self.acceptor.promised => {
+                self.acceptor = Acceptor {
+                    promised: ballot,
+                    accepted: Some((ballot, value)),
+                };
                 out.persist(vec![self.acceptor]);
-                out.send(from, Message::Accepted(promised));
+                out.send(from, Message::Accepted(ballot));
             }
-            (Message::Promise(b, last), Proposer::Preparing(all)) if b == self.ballot => {
-                all.insert(from, last);
+            (Message::Promise(ballot, accepted), Proposer::Preparing(promises))
+                if ballot == self.ballot =>
+            {
+                promises.insert(from, accepted);
                 // The proposer also accepts the value itself, so it must not have promised a higher
                 // ballot meanwhile.
-                if all.len() >= majority(config.nodes.len()) && self.acceptor.promised == b {
+                if promises.len() >= majority(config.nodes.len())
+                    && self.acceptor.promised == ballot
+                {
                     // "The value of the highest-numbered proposal among the responses, or any value
                     // if there are none."
-                    let wanted = self.wanted.map(|(_, value)| (b, value));
-                    let highest = all.values().flatten().max().copied();
+                    let wanted = self.wanted.map(|(_, value)| (ballot, value));
+                    let highest = promises.values().flatten().max().copied();
                     let (_, value) = highest.or(wanted).expect("a value is wanted");
                     self.proposer = Proposer::Accepting(value, [config.id].into());
-                    self.acceptor.accepted = Some((b, value));
-                    self.send_all(Message::Accept(b, value), config, out);
+                    self.acceptor.accepted = Some((ballot, value));
+                    self.send_all(Message::Accept(ballot, value), config, out);
                 }
             }
-            (Message::Accepted(b), Proposer::Accepting(value, all)) if b == self.ballot => {
-                all.insert(from);
-                if all.len() >= majority(config.nodes.len()) {
+            (Message::Accepted(ballot), Proposer::Accepting(value, acceptors))
+                if ballot == self.ballot =>
+            {
+                acceptors.insert(from);
+                if acceptors.len() >= majority(config.nodes.len()) {
                     let (id, _) = self.wanted.take().expect("a client waits");
                     out.answer(id, Outcome::Ok(*value), Gate::Durable);
                     self.proposer = Proposer::Chosen(*value);
@@ -211,7 +228,9 @@ impl Machine for SingleDecree {
         let config = context.config;
         match (input, self.chosen()) {
             (Input::Message { from, message }, _) => self.on_message(from, message, config, out),
-            (Input::Request { id, .. }, Some(v)) => out.answer(id, Outcome::Ok(v), Gate::Now),
+            (Input::Request { id, .. }, Some(value)) => {
+                out.answer(id, Outcome::Ok(value), Gate::Now)
+            }
             (Input::Request { id, .. }, None) if self.wanted.is_some() => {
                 out.answer(id, Outcome::Never("already proposing".into()), Gate::Now);
             }

@@ -43,13 +43,17 @@
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
 //!
+//! This file has the types of a node's state and of its disk, its recovery, and the dispatch of its
+//! inputs. The rules are in `coordinator`, `participant` and `termination`, which handles a
+//! participant in doubt. `locks` has the lock table with wait-die, and `store` the data.
+//!
 //! # Guarantees
 //!
 //! Committed transactions are strictly serializable. A transaction that is reported as aborted
-//! (`Outcome::Never`) has no effect. A client that retries after an abort begins a new transaction,
-//! which is younger than those that made the first one die. So wait-die prevents deadlocks, but
-//! does not guarantee that any attempt of a client succeeds. Like every two-phase commit, this one
-//! blocks: the locks of a participant in doubt stay until it learns the decision.
+//! (`Outcome::Never`) has no effect. Under wait-die, an older transaction waits for a lock, and a
+//! younger one aborts. That prevents deadlocks. But a retry is a new transaction, and so is young
+//! again, so there is no guarantee that any attempt of a client succeeds. Like every two-phase
+//! commit, this one blocks: the locks of a participant in doubt stay until it learns the decision.
 //!
 //! Messages before the decision are sent only once. If one is lost, the coordinator aborts the
 //! transaction after a timeout.
@@ -159,15 +163,15 @@ impl Config {
 /// itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// The coordinator's timeout for an undecided transaction.
+    /// The coordinator has not decided in time, and aborts the transaction.
     Votes(TxnId),
-    /// A participant may not have received the commit.
+    /// The coordinator repeats its commit to the participants that have not acknowledged it.
     Acks(TxnId),
-    /// A participant's timeout for a transaction that it has not been asked to prepare.
+    /// A participant has not been asked to prepare in time, and aborts the transaction.
     Held(TxnId),
-    /// A participant has voted yes, but has not received a decision.
+    /// A participant has voted yes, but has not received a decision, and asks for it.
     Doubt(TxnId),
-    /// A participant does not know yet that all others have received the commit.
+    /// A participant has not heard that its commit is settled, and acknowledges it again.
     Remembered(TxnId),
 }
 
@@ -250,15 +254,20 @@ pub struct Durable {
 /// The state machine of one node, which is both coordinator and participant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TwoPhase {
+    /// The number of times that the node has started.
     incarnation: u32,
-    /// The logical clock: no transaction that the node knows began later.
+    /// The logical clock, which gives a new transaction its age for wait-die. No transaction that
+    /// the node has begun or executed since its start has a later stamp.
     clock: u64,
     /// The number of executions since the node started.
     executions: u32,
     store: Store,
     locks: LockTable,
+    /// As a participant: the transactions whose decision the node does not know.
     participations: BTreeMap<TxnId, ParticipantState>,
+    /// As a participant: the commits that are not known to be settled.
     remembered: BTreeSet<TxnId>,
+    /// As a coordinator: the transactions that have not ended.
     coordinated: BTreeMap<TxnId, CoordinatorState>,
     /// The persists that are not yet durable, oldest first. Each has the messages that the node
     /// sends to itself once it is durable.
@@ -334,11 +343,22 @@ impl TwoPhase {
 }
 
 /// The outputs of a step, before they are passed to the host.
+///
+/// The host holds a message with `Gate::Durable` back until the node's persists are durable,
+/// including this step's. But a node is often a participant in its own transaction, and its
+/// messages to itself never reach the host. So there are two ways to send:
+///
+/// | method | to another node | to the node itself |
+/// |---|---|---|
+/// | `send` | waits for the disk | is handled within the step |
+/// | `send_when_durable` | waits for the disk | waits for this step's records, if it has any |
 struct Step<'a> {
     config: &'a Config,
+    /// The records of the step's only persist.
     records: Vec<Record>,
     /// The messages of the node to itself, for the end of the step.
     to_itself: VecDeque<Message>,
+    /// The messages of the node to itself that wait until `records` are durable.
     to_itself_once_durable: Vec<Message>,
     outputs: Outputs<TwoPhase>,
 }
@@ -354,8 +374,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Sends a message that does not depend on this step's records, but on earlier ones. Unlike
-    /// with `send_when_durable`, a message to this node itself is handled within the step.
+    /// Sends a message. One to another node waits for the disk, and one to this node does not.
     fn send(&mut self, to: NodeId, message: Message) {
         self.send_gated(to, message, Gate::Durable);
     }
@@ -370,11 +389,12 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Sends a message, even to the node itself, only once this step's records are durable.
+    /// Sends a message, even to the node itself, only once this step's records are durable. Votes
+    /// and acknowledgements need that. Only a seeded bug passes another gate than `Gate::Durable`.
     fn send_when_durable(&mut self, to: NodeId, message: Message, gate: Gate) {
         // A message to another node is held back by the host; one to this node must be held here.
-        let is_behind = gate == Gate::Durable && !self.records.is_empty();
-        if to == self.config.id && is_behind {
+        let must_wait_for_disk = gate == Gate::Durable && !self.records.is_empty();
+        if to == self.config.id && must_wait_for_disk {
             self.to_itself_once_durable.push(message);
         } else {
             self.send_gated(to, message, gate);
@@ -540,8 +560,8 @@ impl TwoPhase {
             // transaction aborts.
             let is_own = txn.coordinator == step.config.id;
             let is_aborted = is_own && !durable.commits.contains_key(&txn);
-            // The second bug acknowledges the commit of a lost transaction, so it must lose one
-            // first.
+            // Two seeded bugs drop a prepared transaction here. `CommitOfUnknownAnswersOk` is about
+            // acknowledging the commit of a lost transaction, so it has to lose one first.
             let drops_prepared = step.config.breaks(Wrong::PreparedDroppedOnRestart)
                 || step.config.breaks(Wrong::CommitOfUnknownAnswersOk);
             if is_aborted || drops_prepared {

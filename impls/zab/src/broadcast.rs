@@ -17,6 +17,9 @@
 //! | `Synchronizing` | was sent the whole history | PROPOSE | INFORM |
 //! | `Active` | has acknowledged the history | PROPOSE, COMMIT | INFORM |
 //!
+//! The leader answers that acknowledgement with UPTODATE, the paper's COMMIT-LD, which says how
+//! much is committed. INFORM carries a transaction that is already committed.
+//!
 //! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on. To read the correct
 //! protocol, take it as false.
 
@@ -38,6 +41,7 @@ impl Zab {
             last = self.committed;
         }
 
+        // `current` is the leader's epoch, the paper's currentEpoch.
         let epoch = self.current;
         let used = if last.epoch == epoch { last.counter } else { 0 };
         let counter = used.checked_add(1)?;
@@ -105,9 +109,11 @@ impl Zab {
         step.outputs.send_gated(from, Message::Ack { zxid }, gate);
     }
 
-    /// Returns `Some` if this node is a follower that has taken over the leader's history. The
-    /// value inside answers a second question: it is true if the follower has also received
-    /// UPTODATE.
+    /// Returns how far this node has come as a follower or observer:
+    ///
+    /// - `None`: it follows no leader, or has not taken over the leader's history.
+    /// - `Some(false)`: it has taken over the history, and waits for UPTODATE.
+    /// - `Some(true)`: it has received UPTODATE too.
     fn has_taken_over(&self) -> Option<bool> {
         match &self.role {
             Role::Following(following) => match following.phase {
@@ -129,9 +135,10 @@ impl Zab {
 
     /// The end of the durable part of this node's history.
     pub(super) fn last_durable(&self, step: &Step<'_>) -> Zxid {
+        // The unfinished persists are those of earlier steps, and the one that this step collects.
         let persists = self.outstanding.iter().chain([&step.outstanding]);
-        // Each unfinished persist leaves the history unchanged up to some zxid. Only the part up to
-        // the lowest of those is safely on disk.
+        // Each unfinished persist leaves the history unchanged up to its zxid `behind`. Only the
+        // part up to the lowest of those is safely on disk.
         let unchanged_up_to = persists.filter_map(|persist| persist.behind);
         unchanged_up_to.fold(self.history.last(), Zxid::min)
     }
@@ -167,13 +174,14 @@ impl Zab {
             own = self.history.last();
         }
 
-        let reached = |voter: &NodeId| match leading.learners.get(voter) {
+        // The end of each voter's durable history, as a number with the order of zxids.
+        let durable_end = |voter: &NodeId| match leading.learners.get(voter) {
             Some(Learner::Active(acknowledged)) => acknowledged.number(),
             None if *voter == step.config.id => own.number(),
             _ => 0,
         };
-        let reached = step.config.voters.iter().map(reached).collect();
-        Zxid::numbered(majority_position(reached))
+        let durable_ends = step.config.voters.iter().map(durable_end).collect();
+        Zxid::numbered(majority_position(durable_ends))
     }
 
     /// Announces a commit: voters receive COMMIT, and observers the `new` transactions.
@@ -276,7 +284,8 @@ impl Zab {
     }
 
     /// Steps down if too few sessions are left for a quorum, unless the leader is still waiting for
-    /// its first followers.
+    /// its first followers. This does not depend on the setting `check_quorum`, which is about
+    /// followers that are connected but silent.
     pub(super) fn check_quorum(&mut self, step: &mut Step<'_>) {
         let leading = self.role.leading();
         let is_deserted = !step.config.is_quorum_with(leading.learners.keys());

@@ -224,23 +224,31 @@ impl Election {
         }
     }
 
-    /// Looks for a leader in a new round. `own` is the vote for this node. Here and below, `of` is
-    /// the electorate of the election.
-    pub fn begin(&mut self, own: Option<Vote>, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+    /// Looks for a leader in a new round. `own` is the vote for this node.
+    pub fn begin(
+        &mut self,
+        own: Option<Vote>,
+        electorate: &Electorate<'_>,
+        effects: &mut Vec<Effect>,
+    ) {
         // Observers do not count, so they join any round of the voters.
-        self.round = if of.is_voter() { self.round + 1 } else { 0 };
+        self.round = if electorate.is_voter() {
+            self.round + 1
+        } else {
+            0
+        };
         self.state = ElectionState::Looking(LookingState {
             own,
             proposal: own,
             ..LookingState::default()
         });
-        self.ask_all(of, effects);
+        self.ask_all(electorate, effects);
     }
 
     /// Asks all reachable peers for their state, without starting a new round.
-    pub fn ask_all(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
-        // `true` asks the peers to reply.
-        self.notify_all(true, of, effects);
+    pub fn ask_all(&mut self, electorate: &Electorate<'_>, effects: &mut Vec<Effect>) {
+        let asks = true;
+        self.notify_all(asks, electorate, effects);
     }
 
     /// Handles a message of a peer.
@@ -248,14 +256,16 @@ impl Election {
         &mut self,
         from: NodeId,
         heard: &Notification,
-        of: &Electorate<'_>,
+        electorate: &Electorate<'_>,
         effects: &mut Vec<Effect>,
     ) {
         // Only voters count.
-        let vote = heard.vote.filter(|_| of.voters.contains(&from));
-        let sent_all = match (vote, heard.standing) {
+        let vote = heard.vote.filter(|_| electorate.voters.contains(&from));
+        let has_told_all = match (vote, heard.standing) {
             (None, _) => false,
-            (Some(vote), Standing::Looking) => self.on_vote(from, heard.round, vote, of, effects),
+            (Some(vote), Standing::Looking) => {
+                self.on_vote(from, heard.round, vote, electorate, effects)
+            }
             (Some(vote), standing) => {
                 let (round, leads) = (heard.round, standing == Standing::Leading);
                 self.on_settled_peer(from, SettledPeer { round, vote, leads });
@@ -264,28 +274,36 @@ impl Election {
         };
 
         // If this node has just told every peer its new vote, the sender already has a reply.
-        if heard.asks && !sent_all {
-            effects.push(Effect::Tell(from, self.notification(false)));
+        if heard.asks && !has_told_all {
+            let asks = false;
+            effects.push(Effect::Tell(from, self.notification(asks)));
         }
-        // With `false`, the wait for a better vote is not over.
-        self.settle_if_agreed(false, of, effects);
+        let is_wait_over = false;
+        self.settle_if_agreed(is_wait_over, electorate, effects);
     }
 
     /// Handles the end of the wait: no better vote has arrived in time.
-    pub fn on_patience(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
-        self.settle_if_agreed(true, of, effects);
+    pub fn on_patience(&mut self, electorate: &Electorate<'_>, effects: &mut Vec<Effect>) {
+        let is_wait_over = true;
+        self.settle_if_agreed(is_wait_over, electorate, effects);
     }
 
     /// Asks a peer that has become reachable for its state, if this node looks for a leader.
     pub fn on_link_up(&mut self, peer: NodeId, effects: &mut Vec<Effect>) {
         if matches!(self.state, ElectionState::Looking(_)) {
-            effects.push(Effect::Tell(peer, self.notification(true)));
+            let asks = true;
+            effects.push(Effect::Tell(peer, self.notification(asks)));
         }
     }
 
     /// Forgets a peer that has become unreachable. If this node votes for that peer, it begins a
     /// new round, because it cannot follow the peer any more.
-    pub fn on_link_down(&mut self, peer: NodeId, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+    pub fn on_link_down(
+        &mut self,
+        peer: NodeId,
+        electorate: &Electorate<'_>,
+        effects: &mut Vec<Effect>,
+    ) {
         let ElectionState::Looking(looking) = &mut self.state else {
             return;
         };
@@ -294,8 +312,9 @@ impl Election {
         if looking.proposal.is_some_and(|vote| vote.leader == peer) {
             let own = looking.own;
             stop_waiting(looking, effects);
-            self.begin(own, of, effects);
-            self.settle_if_agreed(false, of, effects);
+            self.begin(own, electorate, effects);
+            let is_wait_over = false;
+            self.settle_if_agreed(is_wait_over, electorate, effects);
         }
     }
 
@@ -306,7 +325,7 @@ impl Election {
         from: NodeId,
         round: u64,
         vote: Vote,
-        of: &Electorate<'_>,
+        electorate: &Electorate<'_>,
         effects: &mut Vec<Effect>,
     ) -> bool {
         let ElectionState::Looking(looking) = &mut self.state else {
@@ -314,8 +333,9 @@ impl Election {
         };
 
         // Votes count only within a round, so a later round starts from this node's own vote.
-        let better = |than: Option<Vote>| than.is_none_or(|than| of.is_better(&vote, &than));
-        let changes = match round.cmp(&self.round) {
+        let better =
+            |than: Option<Vote>| than.is_none_or(|than| electorate.is_better(&vote, &than));
+        let changes_vote = match round.cmp(&self.round) {
             // Ignore a vote of an earlier round. Its sender learns of this round from the reply, if
             // it has asked for one.
             Ordering::Less => return false,
@@ -334,16 +354,19 @@ impl Election {
         looking.votes.insert(from, vote);
 
         // The others must learn of a new vote, and the wait for a better one starts again.
-        if changes {
+        if changes_vote {
             stop_waiting(looking, effects);
         }
-        let tells = changes && of.is_voter();
+        let tells = changes_vote && electorate.is_voter();
         if tells {
-            self.notify_all(false, of, effects);
+            let asks = false;
+            self.notify_all(asks, electorate, effects);
         }
         tells
     }
 
+    /// Notes a peer that already has a leader. If it settled in this round, its vote counts here
+    /// too.
     fn on_settled_peer(&mut self, from: NodeId, settled: SettledPeer) {
         if let ElectionState::Looking(looking) = &mut self.state {
             if settled.round == self.round {
@@ -353,12 +376,12 @@ impl Election {
         }
     }
 
-    /// Chooses the node that a quorum votes for, or that already leads a quorum. `was_patient` is
+    /// Chooses the node that a quorum votes for, or that already leads a quorum. `is_wait_over` is
     /// true once the wait for a better vote is over.
     pub fn settle_if_agreed(
         &mut self,
-        was_patient: bool,
-        of: &Electorate<'_>,
+        is_wait_over: bool,
+        electorate: &Electorate<'_>,
         effects: &mut Vec<Effect>,
     ) {
         let ElectionState::Looking(looking) = &mut self.state else {
@@ -366,24 +389,25 @@ impl Election {
         };
 
         // A node that comes late joins the leader, whatever its own vote is.
-        if let Some(leader) = looking.leader_of_quorum(of) {
+        if let Some(leader) = looking.leader_of_quorum(electorate) {
             let SettledPeer { round, vote, .. } = leader.clone();
             self.round = round;
-            return self.settle(vote, of, effects);
+            return self.settle(vote, electorate, effects);
         }
 
         let Some(proposal) = looking.proposal else {
             return;
         };
         let votes = looking.votes.values();
-        let own = usize::from(of.is_voter());
-        if !of.is_quorum(votes.filter(|vote| **vote == proposal).count() + own) {
+        // This node's own support for its proposal is not in `votes`.
+        let own_count = usize::from(electorate.is_voter());
+        if !electorate.is_quorum(votes.filter(|vote| **vote == proposal).count() + own_count) {
             return stop_waiting(looking, effects);
         }
 
         // A voter that was not heard yet may have a better vote (Medeiros §4.2).
-        let all_heard = looking.votes.len() + own == of.voters.len();
-        if of.settles_late && !all_heard && !was_patient {
+        let all_heard = looking.votes.len() + own_count == electorate.voters.len();
+        if electorate.settles_late && !all_heard && !is_wait_over {
             // Start the wait only once.
             if !std::mem::replace(&mut looking.is_waiting, true) {
                 effects.push(Effect::Wait);
@@ -391,22 +415,22 @@ impl Election {
             return;
         }
 
-        self.settle(proposal, of, effects);
+        self.settle(proposal, electorate, effects);
     }
 
-    fn settle(&mut self, vote: Vote, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+    fn settle(&mut self, vote: Vote, electorate: &Electorate<'_>, effects: &mut Vec<Effect>) {
         if let ElectionState::Looking(looking) = &mut self.state {
             stop_waiting(looking, effects);
         }
-        let leads = vote.leader == of.id;
+        let leads = vote.leader == electorate.id;
         self.state = ElectionState::Settled { vote, leads };
         effects.push(Effect::Settled(vote.leader));
     }
 
-    fn notify_all(&self, asks: bool, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+    fn notify_all(&self, asks: bool, electorate: &Electorate<'_>, effects: &mut Vec<Effect>) {
         let notification = self.notification(asks);
         let tell = |peer: &NodeId| Effect::Tell(*peer, notification.clone());
-        effects.extend(of.linked.iter().map(tell));
+        effects.extend(electorate.linked.iter().map(tell));
     }
 
     /// The message to other nodes.
@@ -423,13 +447,14 @@ impl Election {
 impl LookingState {
     /// Returns the message of a leader that a quorum of voters follows, including the leader
     /// itself.
-    fn leader_of_quorum(&self, of: &Electorate<'_>) -> Option<&SettledPeer> {
-        let follow = |leader: &NodeId| {
+    fn leader_of_quorum(&self, electorate: &Electorate<'_>) -> Option<&SettledPeer> {
+        let count_followers = |leader: &NodeId| {
             let named = |settled: &&SettledPeer| settled.vote.leader == *leader;
             self.settled.values().filter(named).count()
         };
         let mut leaders = self.settled.iter().filter(|(_, settled)| settled.leads);
-        let (_, leader) = leaders.find(|(leader, _)| of.is_quorum(follow(leader)))?;
+        let (_, leader) =
+            leaders.find(|(leader, _)| electorate.is_quorum(count_followers(leader)))?;
         Some(leader)
     }
 }

@@ -15,8 +15,8 @@
 //! 1. `Informed`: it has asked to join.
 //! 2. `Promised`: it has accepted the epoch, and reported its last zxid. This file begins here.
 //! 3. `Receiving`: it is being sent a long history, in several parts (`transfer.rs`).
-//! 4. `Synchronizing`: it was sent the whole history, and NEWLEADER.
-//! 5. `Active`: it has acknowledged NEWLEADER.
+//! 4. `Synchronizing`: it was sent NEWLEADER, and the whole history up to the state's zxid.
+//! 5. `Active`: it has acknowledged NEWLEADER, and everything up to the state's zxid.
 //!
 //! The leader is *established* once a quorum has taken over its history. It then continues to
 //! propose while a late follower receives the history. These proposals are part of that history, or
@@ -24,12 +24,19 @@
 //!
 //! # Why TRUNC is safe
 //!
-//! A committed transaction is on a quorum, so one of the nodes that promised the leader its epoch
-//! has it. A leader that lacked it would have seen that node's longer history, and given up. So
-//! transactions that only the follower has were never committed.
+//! Before this phase, a quorum has promised the leader its epoch, and each of these nodes has
+//! reported where its history ends. A leader gives up if one of them has a later history than its
+//! own (`discovery.rs`). A committed transaction is on a quorum too, so one of these nodes has it.
+//! So the leader has it, and transactions that only the follower has were never committed.
 //!
 //! Histories that contain the same zxid are equal up to it. So the common part of both histories
-//! ends with the leader's last zxid that is not after the follower's last one.
+//! ends with the leader's last zxid that is not after the follower's last one (`History::floor`).
+//! With zxids written as epoch.counter:
+//!
+//! ```text
+//! leader     1.1  1.2  2.1
+//! follower   1.1  1.2  1.3      gets TRUNC(1.2), and then DIFF(2.1)
+//! ```
 //!
 //! # Names
 //!
@@ -67,6 +74,7 @@ pub(super) struct IncomingSync {
 }
 
 impl Synchronized {
+    /// Makes the changes to a history: replaces or truncates it, and then appends `txns`.
     pub(super) fn apply(&self, history: &mut History) {
         if let Some(snapshot) = &self.snapshot {
             *history = History::behind(snapshot.head);
@@ -87,6 +95,7 @@ fn epoch_only(epoch: Epoch) -> Record {
 }
 
 impl Zab {
+    /// Begins the phase at a leader to which a quorum has promised its epoch.
     pub(super) fn begin_synchronization(&mut self, step: &mut Step<'_>) {
         let leading = self.role.leading_mut();
         leading.stage = LeaderPhase::Synchronization;
@@ -105,7 +114,7 @@ impl Zab {
     /// Begins to send a follower the missing part of the history (DSN §IV, phase 2).
     pub(super) fn send_history(&mut self, to: NodeId, step: &mut Step<'_>) {
         let leading = self.role.leading();
-        let Some(Learner::Promised(last)) = leading.learners.get(&to).copied() else {
+        let Some(Learner::Promised(learners_last)) = leading.learners.get(&to).copied() else {
             return;
         };
         // An observer receives only committed transactions, so it waits until the leader is
@@ -117,15 +126,19 @@ impl Zab {
         // First find the point up to which both histories agree: the end of a snapshot (SNAP), the
         // last common transaction (TRUNC), or the follower's end. A snapshot is needed if the
         // leader has compacted away transactions that the follower lacks.
-        if last < self.history.base() {
+        if learners_last < self.history.base() {
             let head = self.snapshot.head;
             return self.begin_transfer(to, Cursor::Snapshot { head, offset: 0 }, step);
         }
         // `end_for` is the last transaction that this learner may have: an observer gets only
         // committed ones. Anything later must be truncated too.
-        let shared = self.history.floor(last.min(self.end_for(to, step.config)));
-        if shared < last {
+        let shared = self
+            .history
+            .floor(learners_last.min(self.end_for(to, step.config)));
+        if shared < learners_last {
             let trunc = Message::Trunc { to: shared };
+            // The gate makes the message wait for the leader's disk, unless the leader is
+            // established.
             step.outputs.send_gated(to, trunc, self.history_gate());
         }
         self.begin_transfer(to, Cursor::After(shared), step);
@@ -144,6 +157,8 @@ impl Zab {
                     // A snapshot replaces the parts so far: the leader may have compacted its
                     // history since it sent them.
                     *taken = Synchronized::default();
+                    // `gather` returns the snapshot once its last chunk has arrived. Only a seeded
+                    // bug of another protocol joins the chunks of different snapshots.
                     let mixes_snapshots = false;
                     taken.snapshot = snapshot::Arriving::gather(arriving, chunk, mixes_snapshots);
                 }
@@ -153,6 +168,7 @@ impl Zab {
         }
     }
 
+    /// Handles NEWLEADER at a learner: adopts the buffered history, and acknowledges it.
     pub(super) fn on_new_leader(&mut self, from: NodeId, epoch: Epoch, step: &mut Step<'_>) {
         let following = self.role.following_mut();
         let FollowerPhase::Synchronization(incoming) = &mut following.phase else {
@@ -174,8 +190,9 @@ impl Zab {
             .send_gated(from, Message::AckNewLeader { epoch }, gate);
     }
 
-    /// Takes over the leader's history and epoch in one atomic write: a new epoch with an old
-    /// history would win elections (DSN §IV, phase 2).
+    /// Takes over the leader's history and epoch in one atomic write (DSN §IV, phase 2). Elections
+    /// prefer the later epoch. So if a crash left the new epoch with the old history, this node
+    /// could win against one that has committed transactions which it lacks.
     fn take_over(&mut self, mut taken: Synchronized, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::EpochBeforeHistory) {
             step.persist_epoch(epoch_only(taken.epoch));
@@ -209,6 +226,7 @@ impl Zab {
         step.persist_history(last_unchanged, Record::Synchronized(taken));
     }
 
+    /// Handles ACK-NEWLEADER at the leader: the learner becomes active.
     pub(super) fn on_ack_new_leader(&mut self, from: NodeId, epoch: Epoch, step: &mut Step<'_>) {
         let leading = self.role.leading_mut();
         let Some(Learner::Synchronizing(last)) = leading.learners.get(&from).copied() else {
@@ -219,7 +237,8 @@ impl Zab {
         }
 
         leading.learners.insert(from, Learner::Active(last));
-        // A follower that joins an established leader learns of the commits at once.
+        // A follower that joins an established leader learns of the commits at once. Its history
+        // may also complete the quorum for an open proposal.
         if leading.stage == LeaderPhase::Broadcast {
             self.send_up_to_date(from, last, step);
             return self.advance_commit(step);
@@ -273,6 +292,7 @@ impl Zab {
             .send_gated(to, Message::UpToDate { committed }, Gate::Now);
     }
 
+    /// Handles UPTODATE at a learner, which ends its synchronization.
     pub(super) fn on_up_to_date(&mut self, committed: Zxid, step: &mut Step<'_>) {
         let following = self.role.following_mut();
         if following.phase != FollowerPhase::Synchronized {

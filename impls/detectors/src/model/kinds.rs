@@ -34,6 +34,10 @@ use super::{
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
 use tribunal_search::system::Goal;
 
+/// The bound on timeouts. Heartbeats are due by the clock, so the bound on ticks limits a search,
+/// and this one only has to be out of the way.
+const PLENTY_OF_TIMERS: u8 = 200;
+
 fn nodes(bounds: &Bounds) -> impl Iterator<Item = NodeId> + use<> {
     (1..=bounds.nodes).map(NodeId)
 }
@@ -59,9 +63,7 @@ fn pulse_deadlines(timing: Timing, longest_timeout: u64, mistakes: u64) -> Deadl
 
 /// Returns bounds for two nodes and this many time units, with the chosen settings.
 fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
-    // Heartbeats are due by the clock, so the ticks bound the search. The timers only have to be
-    // plenty.
-    let mut bounds = Bounds::of(2).with(Limit::Timers, 200);
+    let mut bounds = Bounds::of(2).with(Limit::Timers, PLENTY_OF_TIMERS);
     for (setting, value) in chosen {
         bounds = bounds.with_setting(D::settings(), setting.name, *value);
     }
@@ -81,8 +83,8 @@ settings! {
     WATCHERS = "watchers", 2 in 0..=20:
         "number of nodes, the first ones, that watch all others; 0 for all. A few are enough, because watchers do not influence each other";
 }
-/// The setting `watchers` for the accrual detector. Its window of silences multiplies the states,
-/// so fewer nodes watch by default.
+/// The setting `watchers` for the accrual detector. Each watcher remembers a window of recent
+/// intervals between heartbeats, which multiplies the states. So fewer nodes watch by default.
 const WATCHERS_OF_WINDOWS: Setting = Setting {
     default: 1,
     ..WATCHERS
@@ -137,14 +139,14 @@ settings! {
 }
 
 fn timeouts(bounds: &Bounds) -> Timeouts {
-    let set = |setting| setting_of::<Heartbeat>(bounds, setting);
-    let first = set(&TIMEOUT);
-    match set(&STEP) {
+    let value_of = |setting| setting_of::<Heartbeat>(bounds, setting);
+    let first = value_of(&TIMEOUT);
+    match value_of(&STEP) {
         0 => Timeouts::fixed(first),
         step => Timeouts {
             first,
             step,
-            most: set(&MOST).max(first),
+            most: value_of(&MOST).max(first),
         },
     }
 }
@@ -154,7 +156,7 @@ impl Detector for Heartbeat {
 
     fn default_bounds() -> Bounds {
         Bounds::of(3)
-            .with(Limit::Timers, 200)
+            .with(Limit::Timers, PLENTY_OF_TIMERS)
             .with(Limit::Ticks, 12)
             .with(Limit::Halts, 1)
     }
@@ -191,7 +193,8 @@ impl Detector for Heartbeat {
     fn promise(bounds: &Bounds) -> Deadlines {
         let timing = Timing::from_bounds::<Self>(bounds);
         let Timeouts { first, step, most } = timeouts(bounds);
-        // Allow one mistake for each step by which the first timeout is too short.
+        // Each false suspicion extends the timeout by `step`. If it begins at 2, a running peer can
+        // be silent for 5, and `step` is 1, that takes three mistakes.
         let shortfall = timing.longest_silence().min(most).saturating_sub(first);
         pulse_deadlines(timing, most, shortfall.div_ceil(step.max(1)))
     }
@@ -255,14 +258,14 @@ impl Detector for Accrual {
     }
 
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Config<AccrualSettings> {
-        let set = |setting| setting_of::<Self>(bounds, setting);
+        let value_of = |setting| setting_of::<Self>(bounds, setting);
         let rule_settings = AccrualSettings {
             // The setting is in tenths, and the detector counts in thousandths.
-            threshold: (100 * set(&THRESHOLD)).min(PHI_MAX - 1),
-            window: set(&WINDOW) as usize,
-            expected: set(&PERIOD),
-            deviation_min: set(&DEVIATION),
-            most: set(&LONGEST),
+            threshold: (100 * value_of(&THRESHOLD)).min(PHI_MAX - 1),
+            window: value_of(&WINDOW) as usize,
+            expected: value_of(&PERIOD),
+            deviation_min: value_of(&DEVIATION),
+            most: value_of(&LONGEST),
         };
         pulse_config::<Self, _>(node, bounds, bug, rule_settings)
     }
@@ -344,9 +347,10 @@ impl Detector for Observer {
 
     fn refuses(bounds: &Bounds) -> Option<String> {
         let subjects = setting_of::<Self>(bounds, &SUBJECTS);
-        // A node that is no subject has no observer, so it is watched only while it observes
-        // another node. That covers the last node, which observes the one before it, as long as
-        // that one keeps running.
+        // A node that is no subject has no observer. Its stop is noticed only by a subject that it
+        // observes. With `subjects=2` of three nodes, n3 observes n2, so n2 notices if n3 stops.
+        // That fails if n2 may stop too, or if a further node is no subject. `subjects=0` means all
+        // nodes.
         let has_unobserved = (1..u64::from(bounds.nodes)).contains(&subjects);
         let is_only_last_unobserved = subjects >= u64::from(bounds.nodes.saturating_sub(1));
         let may_several_stop = bounds.get(Limit::Halts) > 1;

@@ -1,20 +1,26 @@
-//! The failure detectors as systems to check, under partial synchrony.
+//! Lets `tribunal check` and `simulate` explore the three failure detectors. Each implements
+//! `Detector` (in the module `kinds`), and `DetectorSystem` turns any `Detector` into a model. The
+//! module `properties` checks completeness and accuracy.
+//!
+//! The model assumes partial synchrony, with two *timing bounds*, `period` and `delay`:
 //!
 //! | `--set` | meaning |
 //! |---|---|
 //! | `period` | a node sends its next heartbeat exactly when its clock has advanced this much |
 //! | `delay` | the longest time that a message takes, from the sender's clock to the receiver's |
-//! | `stable-from` | both bounds hold from this time on, by every clock; before it, only loss is excluded |
+//! | `stable-from` | the time, by every clock, from which both timing bounds hold |
 //!
 //! For example, with a `delay` of 2, a message that is sent at 5 by the sender's clock arrives by 7
 //! on the receiver's clock. Before `stable-from`, messages can take any time, but none is lost.
 //!
 //! No two clocks differ by more than one unit (`--drift`). A node fails by stopping forever
-//! (`--halts`). `Timing::longest_silence` is the longest silence that a timeout must allow; with a
-//! `delay` one unit longer, accuracy is violated.
+//! (`--halts`). `Timing::longest_silence` computes from these numbers how long a running peer can
+//! be silent. That result is tight: a timeout that just allows for it suspects a running node if
+//! `delay` is one unit longer.
 //!
 //! A bounded model ends, so "eventually" needs a deadline. Each detector's [`Deadlines`] state from
-//! which time on its guarantees must hold in every state. A restart begins a new deadline.
+//! which time on its guarantees must hold in every state. After a restart, the deadlines that
+//! concern that node count from the restart.
 
 mod kinds;
 mod properties;
@@ -51,13 +57,13 @@ pub trait Detector: DetectorState {
 
     /// The default bounds.
     fn default_bounds() -> Bounds {
-        // Heartbeats are due by the clock, so the ticks bound the search. The timers only have to
-        // be plenty.
+        // A heartbeat's timer fires only when the clock says so. So the limit on ticks ends the
+        // search, and the limit on timers only has to be high enough not to matter.
         let bounds = Bounds::of(3).with(Limit::Timers, 200);
         bounds.with(Limit::Ticks, 13).with(Limit::Halts, 1)
     }
 
-    /// The searches that make a check, in addition to the one within the default bounds.
+    /// The detector's predefined searches. `DetectorSystem` adds one with the default bounds.
     fn profiles() -> Vec<Profile>;
 
     /// The settings common to all detectors, followed by this detector's own.
@@ -75,8 +81,8 @@ pub trait Detector: DetectorState {
     /// The configuration of a node.
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Self::Config;
 
-    /// Turns on the seeded bug of this name, if it was added after the enum [`Wrong`] was released,
-    /// and so has no variant there.
+    /// Turns on the seeded bug of this name, if the enum of seeded bugs, [`Wrong`], has no variant
+    /// for it. That enum is public, so bugs that came after its release go by their names only.
     #[doc(hidden)]
     fn seed_later_bug(config: &mut Self::Config, name: &str) {
         let _ = (config, name);
@@ -85,7 +91,8 @@ pub trait Detector: DetectorState {
     /// The deadlines of the detector's guarantees.
     fn promise(bounds: &Bounds) -> Deadlines;
 
-    /// Returns whether a node watches the others.
+    /// Returns whether a node watches the others. To keep searches small, a detector may let only
+    /// the first few nodes do so.
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
         let _ = (bounds, node);
         true
@@ -121,8 +128,8 @@ pub trait DetectorState:
 pub struct Deadlines {
     /// The time after which all others suspect a stopped node, once the timing bounds hold.
     pub detects: u64,
-    /// True if `detects` counts from the last stop, because nodes may notice failures only one
-    /// after another.
+    /// True if the detector may notice failures only one after another. `detects` then counts from
+    /// the latest stop of any node, and not from the stop of the node in question.
     pub in_turn: bool,
     /// The time after which no running node is suspected, once the timing bounds hold.
     pub settles: u64,
@@ -160,9 +167,9 @@ impl Timing {
         }
     }
 
-    /// Returns how far the receiver's clock at a message's arrival may be beyond the sender's clock
-    /// at its sending. That is normally `delay`. But even a message that takes no time finds a
-    /// clock that may be `drift` ahead.
+    /// Returns the largest difference between the receiver's clock when a message arrives, and the
+    /// sender's clock when it was sent. That is normally `delay`. But even a message that takes no
+    /// time finds a clock that may be `drift` ahead.
     pub(crate) fn clock_lead(self) -> u64 {
         self.delay.max(self.drift)
     }
@@ -187,7 +194,7 @@ pub struct DetectorSystem<D> {
     detector: PhantomData<fn() -> D>,
 }
 
-/// The history that the properties need, which no node stores.
+/// Ghost state: the facts about the past that the properties need, and that no node stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
     /// The time of each node's last restart, by its own clock.
@@ -196,13 +203,14 @@ pub struct Ghost {
     /// hold. This includes right suspicions, but the properties read it only for peers that are
     /// running. Counting stops just above the allowed number, to keep the states few.
     mistakes: Map<(NodeId, NodeId), u8>,
-    /// True if any suspicion was withdrawn.
+    /// True if any suspicion was withdrawn. A goal asks for that, to show that the search reaches
+    /// false suspicions.
     withdrawn: bool,
 }
 
 impl<D: Detector> DetectorSystem<D> {
-    /// Returns the time from which the timing bounds hold for these nodes, and none of them
-    /// restarts again.
+    /// Returns the time from which the deadlines count for these nodes: the setting `stable-from`,
+    /// or the latest restart of one of them if that came later.
     fn stable_from(&self, ghost: &Ghost, nodes: &[NodeId]) -> u64 {
         let restarts = nodes.iter().filter_map(|node| ghost.restarted.get(node));
         let latest = restarts.max().copied().unwrap_or_default();
@@ -254,8 +262,12 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     }
 
     fn profiles() -> Vec<Profile> {
-        let whole = Profile::new(WHOLE, D::default_bounds()).finds("a stopped node goes unnoticed");
-        D::profiles().into_iter().chain([whole]).collect()
+        let with_default_bounds =
+            Profile::new(WHOLE, D::default_bounds()).finds("a stopped node goes unnoticed");
+        D::profiles()
+            .into_iter()
+            .chain([with_default_bounds])
+            .collect()
     }
 
     fn settings() -> &'static [Setting] {
@@ -286,6 +298,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         config
     }
 
+    /// Returns the clients' operations. Each client asks a node once which peers it suspects.
     fn plan(&self) -> Vec<ClientOp<()>> {
         let ask = |client| ClientOp {
             client,
@@ -312,19 +325,21 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         })
     }
 
+    /// Returns whether a node's timer is due: a period has passed since its last heartbeat.
     fn is_due(&self, cluster: &Cluster<Self>, node: NodeId, _: Beat) -> bool {
         // `believed` returns the node's state in memory, even while its outputs wait for its disk.
         let last_heartbeat = cluster.believed(node).beaten();
         cluster.clock(node).0 >= last_heartbeat + self.timing.period
     }
 
+    /// Updates the ghost. `Shown` reports a step of a node, with its state before and after.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
-        seen: NodeEvent<'_, D>,
+        event: NodeEvent<'_, D>,
         _: &mut Vec<Violation>,
     ) {
-        match seen {
+        match event {
             NodeEvent::Shown {
                 node,
                 before: Some(before),
@@ -351,6 +366,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         goals
     }
 
+    /// Returns what simulations choose at random: the detector's settings, and nodes that stop.
     fn draws() -> SeedParams {
         SeedParams {
             settings: D::draws(),
@@ -366,14 +382,15 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         core.iter().any(|node| !cluster.is_halted(*node))
     }
 
-    /// Checks that every watcher suspects the stopped nodes.
+    /// Checks, after the faults of a simulation have ended, that every watcher suspects the stopped
+    /// nodes.
     ///
-    /// A simulation's faults often end before the deadline for the last stop, so that the deadline
-    /// would never be tested. But the simulation keeps running until this check passes, or its time
-    /// is up.
+    /// If a node stops late in a simulation, the simulation could end before the deadline for
+    /// suspecting it. Completeness would then not be tested for that node. This check prevents
+    /// that, because a simulation keeps running until the check passes, or its time is up.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        // Time advances only with every node that has not stopped, so all of them must be in the
-        // core.
+        // The clocks of all running nodes advance together. If one of those nodes is outside the
+        // core, time cannot advance to the deadline, so nothing is required.
         if !cluster.running().all(|node| core.contains(&node)) {
             return Ok(());
         }
@@ -388,6 +405,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         Ok(())
     }
 
+    /// Returns the extra time that a simulation must allow for `left_behind` to pass.
     fn longest_wait(&self) -> u64 {
         self.timing.stable_from + self.deadlines.detects
     }

@@ -1,26 +1,29 @@
 //! Properties of Multi-Paxos that check a node's *beliefs* about other nodes, such as "n2 has
-//! accepted my proposal for slot 4". A false belief shows many steps before it does harm, so these
-//! properties find a bug in a smaller search.
+//! accepted my proposal for slot 4". A bug makes a belief false many steps before it breaks
+//! Agreement or linearizability. So these properties find the bug in a smaller search.
 //!
-//! A belief is compared with the other node's disk, since it must survive that node's restart. This
-//! file checks the following fields of `Paxos` and its roles:
+//! A belief is compared with the other node's disk, since it must survive that node's restart. A
+//! node that has granted a lease is *bound*: until the lease ends, it must not promise the ballot
+//! of any other node. This file checks the following fields of `Paxos` and its roles:
 //!
 //! | property | field | belief |
 //! |---|---|---|
 //! | Known Ballots Are True | `promised`, `leader` | this ballot has begun, and this node leads it |
 //! | | `seen_round` | some node has promised this round |
 //! | Counted Promises Are True | `promised_by`, `reported` | these nodes have promised my ballot, and had accepted these values |
-//! | | `compacted` | this node has a snapshot up to this slot |
+//! | | `compacted` | the named node has a snapshot up to this slot |
 //! | | `recovered` | no earlier ballot has chosen a slot after this one |
 //! | Counted Acceptances Are True | `accepted_by` | these nodes have accepted my proposal for this slot |
 //! | | `heard` | these nodes follow my ballot |
 //! | Counted Leases Are True | `leases` | these nodes are bound by my lease until these times |
 //!
-//! The usual cause of a false belief is a late message of an earlier ballot. So a node refuses such
-//! proposals and heartbeats, and ignores such replies. It takes a round into `seen_round` only if
-//! that is above its own promise. Only chunks of snapshots count from any ballot, because a
-//! snapshot is the same in all. A restart clears every belief but `promised`, and the node stays
-//! bound by its own grant of a lease.
+//! The usual cause of a false belief is a late message of an earlier ballot. The protocol guards
+//! against these messages as follows:
+//!
+//! - A node refuses the proposals and heartbeats of earlier ballots, and ignores their replies.
+//! - A refusal changes `seen_round` only if it names a ballot above the node's own promise.
+//! - Chunks of a snapshot count from any ballot, because a snapshot is the same in all.
+//! - A restart clears every belief but `promised`. The node stays bound by a lease that it granted.
 //!
 //! Other properties cover the remaining beliefs:
 //!
@@ -68,7 +71,6 @@ pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
                     only those that have accepted its proposal (ibid., §2.3)",
             check: Check::Cluster(acceptances_are_true),
         },
-        // A node is *bound* while it must not promise the ballot of any other node.
         Property {
             name: LEASES,
             about: "while a leader trusts a grant, the node that gave it is bound, and would be \
@@ -98,7 +100,7 @@ fn leaders(cluster: &Nodes) -> impl Iterator<Item = (&Paxos, &Leadership)> {
 
 /// Checks that the disk of `acceptor` has promised `ballot` or a higher one, as the ballot's
 /// proposer believes.
-fn has_joined(cluster: &Nodes, acceptor: NodeId, ballot: Ballot) -> Judgement {
+fn check_promised(cluster: &Nodes, acceptor: NodeId, ballot: Ballot) -> Judgement {
     let promised = cluster.durable(acceptor).promised;
     if promised < ballot {
         return Err(format!(
@@ -109,10 +111,13 @@ fn has_joined(cluster: &Nodes, acceptor: NodeId, ballot: Ballot) -> Judgement {
     Ok(())
 }
 
+/// Checks `promised`, `leader` and `seen_round` of every node.
 fn ballots_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
     for (id, node) in believers(cluster) {
         let (ballot, proposer) = (node.promised, node.promised.node);
-        if ballot.round > 0 && proposer != id && cluster.durable(proposer).promised < ballot {
+        // Round 0 means that the node has promised nothing yet.
+        let is_ballot_of_other = ballot.round > 0 && proposer != id;
+        if is_ballot_of_other && cluster.durable(proposer).promised < ballot {
             return Err(format!(
                 "{id} has promised {ballot}, which is not on the disk of {proposer}"
             ));
@@ -132,6 +137,7 @@ fn ballots_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
     Ok(())
 }
 
+/// Checks the conclusions that a node draws from phase 1, while it prepares and once it leads.
 fn promises_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
     for (_, node) in believers(cluster) {
         match &node.role {
@@ -154,13 +160,16 @@ fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> 
     }
 
     for &acceptor in &preparing.promised_by {
-        has_joined(cluster, acceptor, ballot)?;
+        check_promised(cluster, acceptor, ballot)?;
 
-        // Since its promise, the acceptor has accepted nothing below the ballot.
-        let undecided = node.decided.max(compacted) + 1;
-        for (slot, accepted) in cluster.durable(acceptor).log.from(undecided) {
-            let known = preparing.reported.get(&slot).map(|value| value.ballot);
-            if accepted.ballot < ballot && known < Some(accepted.ballot) {
+        // Since its promise, the acceptor has accepted nothing below the ballot. So each such value
+        // on its disk was in the promise, and the proposer must know it, or one of a higher ballot.
+        // Slots that are decided or in a snapshot need no report.
+        let first_undecided = node.decided.max(compacted) + 1;
+        for (slot, accepted) in cluster.durable(acceptor).log.from(first_undecided) {
+            let reported = preparing.reported.get(&slot).map(|value| value.ballot);
+            let is_overlooked = reported.is_none_or(|reported| reported < accepted.ballot);
+            if accepted.ballot < ballot && is_overlooked {
                 return Err(format!(
                     "{id} counts the promise of {acceptor}, but not its value of {} in slot {slot}",
                     accepted.ballot
@@ -172,8 +181,11 @@ fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> 
 }
 
 /// Checks that a quorum has promised the leader's ballot, and that no earlier ballot has chosen a
-/// slot that the leader considers free. The *ghost* is the model's record of all votes. A leader
-/// has forgotten the single promises, and keeps only its conclusions from them.
+/// slot that the leader considers free.
+///
+/// A leader has forgotten the single promises, and keeps only its conclusion: that all slots after
+/// `recovered` are free. So this compares that conclusion with the *ghost*, the model's record of
+/// all votes.
 fn phase_one_is_over(
     system: &PaxosSystem,
     cluster: &Nodes,
@@ -196,20 +208,23 @@ fn phase_one_is_over(
     }
 }
 
+/// Checks each leader's `heard`, and `accepted_by` of each proposal that is still open.
 fn acceptances_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
     for (node, leadership) in leaders(cluster) {
         let (ballot, id) = (node.promised, node.promised.node);
         for &acceptor in &leadership.heard {
-            has_joined(cluster, acceptor, ballot)?;
+            check_promised(cluster, acceptor, ballot)?;
         }
 
         for (&slot, open) in leadership.open.iter() {
-            // A higher ballot or a snapshot may have replaced the proposal since.
-            let fits =
+            // The acceptor's disk must have the leader's proposal, unless a higher ballot or a
+            // snapshot has replaced it since.
+            let is_proposal_or_newer =
                 |value: &Accepted| value.ballot > ballot || node.log.get(slot) == Some(value);
             for &acceptor in &open.accepted_by {
                 let log = &cluster.durable(acceptor).log;
-                if slot > log.base() && !log.get(slot).is_some_and(fits) {
+                let is_in_snapshot = slot <= log.base();
+                if !is_in_snapshot && !log.get(slot).is_some_and(is_proposal_or_newer) {
                     return Err(format!(
                         "{id} counts {acceptor} for slot {slot} in {ballot}, but the disk of \
                          {acceptor} does not have that proposal"
@@ -221,12 +236,13 @@ fn acceptances_are_true(_: &PaxosSystem, cluster: &Nodes) -> Judgement {
     Ok(())
 }
 
+/// Checks that each node is bound for as long as a leader relies on its grant.
 fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
     for (node, leadership) in leaders(cluster) {
         let id = node.promised.node;
         let length = system.config_of(id).lease.unwrap_or(0);
         for (&granter, &until) in leadership.leases.iter() {
-            has_joined(cluster, granter, node.promised)?;
+            check_promised(cluster, granter, node.promised)?;
 
             // The leader stops trusting a grant early, by a margin for the drift of the clocks.
             let is_trusted = cluster.clock(id).0 + margin(length) < until;
@@ -234,9 +250,11 @@ fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
                 continue;
             }
 
-            // The granter must be bound in its memory (`believed`). Its disk must have the lease's
-            // length, because a restarted node stays bound for that long.
-            let wrong = if cluster.believed(granter).granted <= cluster.clock(granter) {
+            // The granter must be bound in its memory. `believed` returns that memory even while
+            // outputs wait for the disk, and `granted` is the end of the grant by the granter's
+            // clock. Its disk must have the lease's length, because a restarted node stays bound
+            // for that long.
+            let defect = if cluster.believed(granter).granted <= cluster.clock(granter) {
                 "is no longer bound"
             } else if cluster.durable(granter).lease.0 < length {
                 "does not have its length on disk"
@@ -244,7 +262,7 @@ fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
                 continue;
             };
             return Err(format!(
-                "{id} trusts the lease from {granter}, which {wrong}"
+                "{id} trusts the lease from {granter}, which {defect}"
             ));
         }
     }

@@ -27,11 +27,12 @@ use crate::{Paxos, Role, margin};
 /// Servers allow 256, and a setting goes only up to 255, but no search fills either.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
 
-/// The shortest useful lease, in ticks: one more than the `margin` that a leader subtracts for
-/// clock drift. That margin grows only for very long leases, so the one for length 0 applies. A
-/// leader trusts this lease until its next tick.
+/// The shortest useful lease, in ticks. A leader ends its lease early by a `margin` for clock
+/// drift, so a lease must be one tick longer than that. The leader then trusts it until its next
+/// tick. The margin is the same for all lengths below 100, so `margin(0)` gives it.
 const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
 
+/// The name of the feature in which the window has one slot, so that a second write must wait.
 const FULL_WINDOW: &str = "full-window";
 
 pub(super) fn bases() -> Vec<Profile> {
@@ -82,15 +83,15 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::named(CHECK_QUORUM.name)
             .setting(CHECK_QUORUM.name, 1)
             .needing(Limit::Timers, 1),
-        of_writes(PHASE_2.name, 1).setting(PHASE_2.name, 1),
-        of_writes(WINDOW.name, 2).setting(WINDOW.name, u8::MAX),
-        of_writes(FULL_WINDOW, 2).setting(WINDOW.name, 1),
+        needing_writes(PHASE_2.name, 1).setting(PHASE_2.name, 1),
+        needing_writes(WINDOW.name, 2).setting(WINDOW.name, u8::MAX),
+        needing_writes(FULL_WINDOW, 2).setting(WINDOW.name, 1),
         // Real servers compact by themselves, and keep some slots.
-        of_writes(COMPACT_AFTER.name, 2)
+        needing_writes(COMPACT_AFTER.name, 2)
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
-        // `chunk=0` sends one part of a snapshot in each message, and adds a second part to the
-        // store. So every snapshot takes several messages.
+        // A snapshot has a part for each key and each client session. `chunk=0` sends one part in
+        // each message, and adds an idle session. So every snapshot takes several messages.
         Feature::named(CHUNK.name).setting(CHUNK.name, 0),
         // `limit=1`, with which a single write fills a queue and a message.
         low_limits::feature(),
@@ -108,8 +109,9 @@ fn with_lease(feature: Feature) -> Feature {
 /// Returns a feature that needs at least `least` writes.
 ///
 /// A base's prefix may have used up some of these writes, so that the feature shows no effect. The
-/// generator can then allow more of a feature's `event`. So name writes as that event.
-fn of_writes(name: &str, least: u8) -> Feature {
+/// generator can widen a search by raising the limit that a feature has as its `event`. So this
+/// sets the limit on writes as that event.
+fn needing_writes(name: &str, least: u8) -> Feature {
     let mut feature = Feature::named(name).needing(Limit::Operations, least);
     feature.event = Some(Limit::Operations);
     feature
@@ -132,13 +134,11 @@ pub(super) fn shows_at(
     if feature == LEASE.name {
         node.holds_lease(system.config_of(id), cluster.clock(id))
     } else if feature == CHECK_QUORUM.name {
-        // The usual effect is a failed check. But a leader that is a quorum by itself never fails
-        // one. The only trace of the setting is then `heard`, in which a leader notes replies only
-        // with `check-quorum`.
-        if system
-            .quorums
-            .is_quorum_where(Phase::Two, |member| member == id)
-        {
+        // With `check-quorum`, a leader regularly checks that a quorum has replied to it. The usual
+        // effect is a failed check, but a leader that is a quorum by itself never fails one. For
+        // such a leader, look at `heard`, in which it notes replies only with this setting.
+        let quorums = &system.quorums;
+        if quorums.is_quorum_where(Phase::Two, |member| member == id) {
             return leadership.is_some_and(|leadership| !leadership.heard.is_empty());
         }
         has_failed_check(id, node)
@@ -150,11 +150,13 @@ pub(super) fn shows_at(
         // Several slots are open at once.
         node.log.from(node.decided + 1).count() > 1
     } else if feature == FULL_WINDOW {
+        // A request waits for a free slot.
         leadership.is_some_and(|leadership| !leadership.waiting.is_empty())
     } else if feature == COMPACT_AFTER.name {
         // A compaction has kept some of the slots that its snapshot covers.
         node.snapshot.head > node.log.base()
     } else if feature == CHUNK.name {
+        // The node has some, but not all, parts of a snapshot.
         node.arriving.is_some()
     } else {
         // The other features have no test of their own, and always count as effective.
@@ -169,6 +171,8 @@ fn has_failed_check(id: NodeId, node: &Paxos) -> bool {
     match &node.role {
         // The flag is wrapped in `HashedIfSet`, hence `.0`.
         Role::Leader(leadership) => leadership.has_lost_quorum.0,
+        // The node's latest promise is to its own ballot, and no other node has reported a higher
+        // round.
         Role::Follower => ballot.node == id && ballot.round > node.seen_round,
         Role::Preparing(_) => false,
     }

@@ -1,6 +1,14 @@
 //! The *ghost*: the history of a Paxos cluster that its current state does not show. It has the
 //! proposals, votes, decisions, and responses to clients. The model updates it after each event of
 //! a node, and the properties read it.
+//!
+//! The terms are Lamport's. An acceptor that accepts a value *votes* for it. The value is *chosen*
+//! once a quorum has voted for it in one ballot, and *learned* once a node knows that. A slot is
+//! *decided* if it has a chosen or a learned value.
+//!
+//! `Ledger`, which all systems based on Paxos share, records these facts and checks their
+//! invariants. This file translates the nodes' events for it, and itself checks leases and
+//! snapshots.
 
 use crate::{Ballot, Command, Durable, Message, Paxos, Role, Slot, Snapshot};
 use tribunal_machine::machine::{Clock, NodeId, Outcome};
@@ -15,7 +23,8 @@ use tribunal_search::votes::{Ledger, Votes, Voting};
 pub struct Ghost {
     /// The proposals, votes and decisions.
     pub votes: Votes<Ballot, Command>,
-    /// The last slot up to which all slots were decided when a client last received a result.
+    /// The last slot up to which all slots were decided when a client last received a result. The
+    /// property Durability of Acknowledged Writes covers the slots up to here.
     pub acknowledged: Slot,
     /// The end of the last lease that each node has held, by its own clock. The entry is removed
     /// when the node becomes a follower.
@@ -40,10 +49,10 @@ impl Voting for Ghost {
 pub(super) fn observe(
     system: &PaxosSystem,
     ghost: &mut Draft<'_, Ghost>,
-    seen: NodeEvent<'_, Paxos>,
+    event: NodeEvent<'_, Paxos>,
     broken: &mut Vec<Violation>,
 ) {
-    if seen.shows_nothing_new() {
+    if event.shows_nothing_new() {
         return;
     }
 
@@ -53,7 +62,7 @@ pub(super) fn observe(
         broken,
     };
     let mut recorder = PaxosRecorder { system, ledger };
-    match seen {
+    match event {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
         // The node has taken a step, and all its outputs have left, so its new state counts.
         NodeEvent::Shown {
@@ -85,7 +94,8 @@ impl PaxosRecorder<'_, '_> {
         self.ledger.broken.push(Violation::new(property, why));
     }
 
-    /// Records the promises, proposals and votes that a message implies.
+    /// Records the promises, proposals and votes that a message implies. A proposer is an acceptor
+    /// too, so each of these messages shows that its sender accepts no lower ballot.
     fn on_sent(&mut self, from: NodeId, message: &Message) {
         match message {
             Message::Prepare { ballot, .. } | Message::Promise { ballot, .. } => {
@@ -118,8 +128,8 @@ impl PaxosRecorder<'_, '_> {
 
     /// Records a proposal. A no-op is always valid, although no client requests one.
     fn record_proposal(&mut self, slot: Slot, ballot: Ballot, command: &Command) {
-        let is_wanted = *command == Command::Noop || self.system.is_requested(command);
-        self.ledger.proposal(slot, ballot, command, is_wanted);
+        let is_valid = *command == Command::Noop || self.system.is_requested(command);
+        self.ledger.proposal(slot, ballot, command, is_valid);
     }
 
     /// Records the durable values of a node as its votes, because a leader sends itself no message.
@@ -134,17 +144,18 @@ impl PaxosRecorder<'_, '_> {
         }
     }
 
-    /// Checks A Lease Is Kept: the holder of a lease does not step down before the lease ends, in
-    /// any ballot.
+    /// Checks A Lease Is Kept: the holder of a lease does not become a follower before the lease
+    /// ends. The node itself knows only the lease of its current ballot, so the ghost keeps the
+    /// latest end of all its leases.
     fn check_lease(&mut self, node: NodeId, after: &Paxos, clock: Clock) {
-        let known = self.ledger.ghost.lease_ends.get(&node).copied();
+        let recorded_end = self.ledger.ghost.lease_ends.get(&node).copied();
         if let Some(end) = after.lease_end(self.system.config_of(node))
-            && known < Some(end)
+            && recorded_end < Some(end)
         {
             self.ledger.ghost.lease_ends.insert(node, end);
         }
 
-        if let (Some(end), Role::Follower) = (known, &after.role) {
+        if let (Some(end), Role::Follower) = (recorded_end, &after.role) {
             self.forget_lease(node);
             if clock.0 < end {
                 let why = format!("{node} holds a lease, but gave up its role");
@@ -154,21 +165,24 @@ impl PaxosRecorder<'_, '_> {
     }
 
     fn forget_lease(&mut self, node: NodeId) {
-        // Any write copies the ghost.
+        // Even a `remove` that finds nothing would copy the ghost.
         if self.ledger.ghost.lease_ends.contains_key(&node) {
             self.ledger.ghost.lease_ends.remove(&node);
         }
     }
 
+    /// Records the values that a node has learned, and checks them against those of other nodes.
     fn record_decisions(&mut self, node: NodeId, before: Option<&Paxos>, after: &Paxos) {
-        // Skip the slots that the ghost already has: the compacted ones up to its first gap and, if
-        // the log is unchanged, all earlier decisions.
-        let compacted = self.ledger.ghost.votes.learned_without_gap();
-        let compacted = compacted.min(after.log().base());
-        let unchanged = before.filter(|before| before.log() == after.log());
-        let recorded = compacted.max(unchanged.map_or(0, Paxos::decided));
+        // Two ranges of slots can be skipped. A slot that the node has compacted has no value to
+        // compare, so it adds nothing if the ghost has it already.
+        let learned_until = self.ledger.ghost.votes.learned_without_gap();
+        let compacted_and_learned = learned_until.min(after.log().base());
+        // If the log is unchanged, the node's earlier decisions were recorded at an earlier event.
+        let before_with_same_log = before.filter(|before| before.log() == after.log());
+        let recorded_earlier = before_with_same_log.map_or(0, Paxos::decided);
+        let last_skipped = compacted_and_learned.max(recorded_earlier);
 
-        for slot in recorded + 1..=after.decided() {
+        for slot in last_skipped + 1..=after.decided() {
             match after.log().get(slot) {
                 Some(accepted) => {
                     let command = &accepted.command;
@@ -219,11 +233,13 @@ impl PaxosRecorder<'_, '_> {
         store.parts() != snapshot.parts
     }
 
+    /// Raises `acknowledged` when a client receives a result.
     fn on_answered(&mut self, outcome: &Outcome<Answer>) {
         if !matches!(outcome, Outcome::Ok(_)) {
             return;
         }
-        // The answering node may know decisions that no visible state contains yet.
+        // The ghost does not see a node's state while the node waits for its disk, so it may lack
+        // values that the answering node has learned. `decision` also finds the chosen ones.
         let votes = &self.ledger.ghost.votes;
         let mut last = self.ledger.ghost.acknowledged;
         while votes.decision(last + 1, self.ledger.quorums).is_some() {

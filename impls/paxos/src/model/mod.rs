@@ -107,6 +107,7 @@ impl PaxosSystem {
         self.configs[0].bug.is_some()
     }
 
+    /// Returns whether some client may send this command. No other may be decided, except a no-op.
     fn is_requested(&self, command: &Command) -> bool {
         self.requested.contains(command) || self.of_extra_clients.contains(command)
     }
@@ -116,29 +117,30 @@ impl PaxosSystem {
     }
 }
 
+/// Translates the settings of a search into the configuration of one node.
 fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeId) -> Config {
-    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-    let given = |setting| Some(u64::from(set(setting))).filter(|given| *given > 0);
+    let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let unless_zero = |setting| Some(u64::from(value_of(setting))).filter(|value| *value > 0);
     let shorter = match node {
         NodeId(1) => 0,
-        _ => u64::from(set(&SHORTER)),
+        _ => u64::from(value_of(&SHORTER)),
     };
     let low = LowLimits::of(bounds, SETTINGS);
 
     // The released `Config` cannot get new fields. So two options travel in the unused upper bits
     // of `compact_keep`, where `mark` puts them: the lowered thresholds, and a seeded bug that has
     // no variant of `Wrong`.
-    let keep = low.limits.mark(set(&KEEP).into());
+    let keep = low.limits.mark(value_of(&KEEP).into());
     let compact_keep = LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep));
 
     let usual = Config::new(node, quorums.clone());
     Config {
-        window: u64::from(set(&WINDOW)),
+        window: u64::from(value_of(&WINDOW)),
         batch_max: 2,
-        chunk_max: usize::from(set(&CHUNK).max(1)),
-        check_quorum: set(&CHECK_QUORUM) > 0,
-        lease: given(&LEASE).map(|length| length - shorter),
-        compact_after: given(&COMPACT_AFTER),
+        chunk_max: usize::from(value_of(&CHUNK).max(1)),
+        check_quorum: value_of(&CHECK_QUORUM) > 0,
+        lease: unless_zero(&LEASE).map(|length| length - shorter),
+        compact_after: unless_zero(&COMPACT_AFTER),
         compact_keep,
         sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
@@ -158,6 +160,8 @@ fn founding_sessions(bounds: &Bounds) -> u64 {
         .max(of_extra_clients)
 }
 
+/// Returns the operations of the clients: writes of 1, 2, 3, …, and then the reads. With the
+/// setting `cas`, every second write is a compare-and-swap.
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
@@ -180,18 +184,20 @@ fn first_counts_twice(nodes: u8) -> Rule {
     }
 }
 
+/// Returns the quorums that the settings `phase1` and `phase2` describe. If only one is set, the
+/// other follows from it: with 5 nodes, `phase1=4` makes phase 2 need 2.
 fn quorums(bounds: &Bounds) -> Result<Quorums, QuorumError> {
     let size = |setting: &Setting| usize::from(bounds.setting(SETTINGS, setting.name));
     let count = usize::from(bounds.nodes);
     // The smallest quorum of the other phase that intersects every quorum of `given` nodes.
-    let rest = |given: usize| (count + 1).saturating_sub(given);
+    let intersecting = |given: usize| (count + 1).saturating_sub(given);
     let counts = |one, two| Rule::Counts { one, two };
     let rule = match (size(&PHASE_1), size(&PHASE_2)) {
         (0, 0) => Rule::Majority,
         (GRID, _) => Rule::Grid { columns: 2 },
         (WEIGHTS, _) => first_counts_twice(bounds.nodes),
-        (one, 0) => counts(one, rest(one)),
-        (0, two) => counts(rest(two), two),
+        (one, 0) => counts(one, intersecting(one)),
+        (0, two) => counts(intersecting(two), two),
         (one, two) => counts(one, two),
     };
     Quorums::new((1..=bounds.nodes).map(NodeId), rule)
@@ -205,7 +211,8 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
-    /// Promises that no property notices the shortcuts by which a search skips redundant states.
+    /// Lets a search skip lost messages, steps without an effect, refused requests, and some waits
+    /// for a disk. This is a promise that no property of this model could notice the difference.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     /// The generated searches take about as long as the predefined ones.
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
@@ -274,25 +281,26 @@ impl ModelSystem for PaxosSystem {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-        if usize::from(set(&PHASE_1)) >= GRID && set(&PHASE_2) > 0 {
+        let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+        if usize::from(value_of(&PHASE_1)) >= GRID && value_of(&PHASE_2) > 0 {
             return Some("a grid or weights decide both phases; leave out phase2".to_owned());
         }
 
         let disjoint = quorums(bounds).err().map(|why| why.to_string());
-        let lease = u64::from(set(&LEASE));
-        let least = lease.saturating_sub(u64::from(set(&SHORTER)));
-        // A leader would never trust a lease that is no longer than the margin.
-        let short = (lease > 0 && least <= margin(lease)).then(|| {
+        let lease = u64::from(value_of(&LEASE));
+        let shortest = lease.saturating_sub(u64::from(value_of(&SHORTER)));
+        // A leader allows for clock drift by ending its lease a margin early. It would never trust
+        // a lease that is no longer than that margin.
+        let short = (lease > 0 && shortest <= margin(lease)).then(|| {
             format!(
                 "expected lease to be 0, or more than {}, because clocks can differ by that much, not \
-                 {least}",
+                 {shortest}",
                 margin(lease)
             )
         });
         disjoint
             .or(short)
-            .or_else(|| register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP)))
+            .or_else(|| register::refuses_compaction(value_of(&COMPACT_AFTER), value_of(&KEEP)))
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
@@ -325,7 +333,8 @@ impl ModelSystem for PaxosSystem {
         plan_of(&self.bounds)
     }
 
-    /// Takes a simulation's random operation as entry `index` of the clients' plan.
+    /// Takes a simulation's random operation as entry `index` of the clients' plan. It replaces the
+    /// planned entries from there on in `requested`.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Operation> {
         let operation = register::adopt(drawn)?;
         let call = register::logged_call(&self.bounds, index, &operation);
@@ -460,7 +469,8 @@ impl ModelSystem for PaxosSystem {
         self.setting(&LEASE).into()
     }
 
-    /// Checks at the end of a simulation that the nodes in `core` have caught up.
+    /// Checks at the end of a simulation that the nodes in `core` have caught up. With
+    /// `check-quorum`, no node outside `core` may still lead.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         register::left_behind(self, cluster, core, self.setting(&CHECK_QUORUM) > 0)
     }

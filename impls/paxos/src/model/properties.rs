@@ -1,7 +1,8 @@
 //! The properties of a Paxos cluster, named as in Lamport's papers, and the goals.
 //!
 //! An *observed* property is only declared here. The modules `ghost` and `steps` check it as the
-//! nodes act. The *ghost* is the model's record of all proposals, votes and decisions.
+//! nodes act. The *ghost* is the model's record of all proposals, votes and decisions. As in
+//! Lamport's specification, a *vote* is a node's acceptance of a value.
 
 use crate::{Accepted, Command, Paxos};
 use tribunal_machine::NodeId;
@@ -128,9 +129,11 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
     };
     // `Limit::Operations` counts only writes. The goal needs a search without any, because it tests
     // that nothing at all was proposed.
-    let has_leases = system.setting(&LEASE) > 0 && system.bounds.get(Limit::Operations) == 0;
-    let leased = has_leases.then_some(reads_by_lease);
-    // There are no gaps if only one slot is open at a time, or if all nodes must promise.
+    let can_test_lease_reads =
+        system.setting(&LEASE) > 0 && system.bounds.get(Limit::Operations) == 0;
+    let leased = can_test_lease_reads.then_some(reads_by_lease);
+    // A new leader finds a gap if it hears of a value in slot 2, but of none in slot 1. That takes
+    // two slots that are open at once, and a quorum of phase 1 that leaves out some node.
     let members = system.quorums.members();
     let without = |node| members.iter().copied().filter(|id| id != node).collect();
     let is_dispensable = |node| system.quorums.is_quorum(Phase::One, &without(node));
@@ -171,6 +174,7 @@ fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) 
     Ok(())
 }
 
+/// Checks that no node leads a higher ballot while another leader trusts its lease.
 fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
     if system.configs[0].lease.is_none() {
         return Ok(());
@@ -179,7 +183,7 @@ fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement 
     // The clock of a stopped node stands still, but that node answers no read.
     for holder in cluster.running() {
         let (config, clock) = (system.config_of(holder), cluster.clock(holder));
-        let Some(held) = cluster
+        let Some(leaseholder) = cluster
             .shown(holder)
             .filter(|node| node.excludes_rivals(config, clock))
         else {
@@ -187,7 +191,8 @@ fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement 
         };
 
         let mut shown = cluster.nodes().filter_map(|node| cluster.shown(node));
-        if let Some(rival) = shown.find(|node| node.leads() && node.promised > held.promised) {
+        if let Some(rival) = shown.find(|node| node.leads() && node.promised > leaseholder.promised)
+        {
             let (ballot, rival) = (rival.promised, rival.promised.node);
             return Err(format!(
                 "{holder} trusts its lease, but {rival} leads {ballot}"
@@ -197,14 +202,15 @@ fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement 
     Ok(())
 }
 
+/// Checks that every quorum of phase 1 has a disk with each acknowledged value.
 fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
     let ghost = cluster.ghost();
     let disks: Vec<_> = cluster.nodes().map(|node| cluster.durable(node)).collect();
     // Check up to `acknowledged`, the last slot that was decided when a client last received a
     // result. Skip the slots that every disk has in its snapshot.
-    let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
+    let in_all_snapshots = disks.iter().map(|disk| disk.snapshot.head).min();
 
-    for slot in in_all.unwrap_or(0) + 1..=ghost.acknowledged {
+    for slot in in_all_snapshots.unwrap_or(0) + 1..=ghost.acknowledged {
         let Some(command) = ghost.votes.decision(slot, &system.quorums) else {
             continue;
         };

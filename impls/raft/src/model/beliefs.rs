@@ -1,6 +1,9 @@
 //! Properties that compare a node's beliefs about other nodes with the disks of those nodes. A
-//! restart loses everything but the disk, so a node may rely on nothing else. A false belief shows
-//! long before it does harm.
+//! restart loses everything but the disk, so a node may rely on nothing else.
+//!
+//! Say that a leader believes that n2 has stored entry 5, but n2 has it only in memory. A write is
+//! lost only if a crash and an election follow. The false belief shows at once, so a much smaller
+//! search finds the bug.
 //!
 //! | belief | property |
 //! |---|---|
@@ -10,6 +13,11 @@
 //! | a follower's round of reads, and that it was heard | Confirmed Rounds Are True |
 //! | a round of reads is over | Reads Wait for a Majority, in `steps.rs` |
 //! | the commit index | Commit Indexes Are True |
+//!
+//! Before a leader answers reads, it sends a numbered *round* of heartbeats, and waits for a
+//! majority to repeat the number (diss. §6.4). It also notes the followers that it has *heard*
+//! lately, so that it can step down without a majority (diss. §6.2). "Diss." is Ongaro's
+//! dissertation, and the other sections are those of the Raft paper.
 //!
 //! A pre-vote, the next index, and the arrived parts of a snapshot are only guesses (diss. §9.6;
 //! §5.3). A restart or a late reply may make them false, which can only hinder progress.
@@ -78,8 +86,8 @@ fn of_replication<A: Scope>() -> [Property<RaftModel<A>>; 3] {
 /// A check of one node's beliefs. An error continues a sentence that begins with the node's name.
 type BeliefRule<A> = fn(&Cluster<RaftModel<A>>, NodeId, &Raft) -> Judgement;
 
-/// Applies `rule` to every node whose outputs have all left (`shown`). The memory of any other node
-/// is still ahead of its disk.
+/// Applies `rule` to every node that `shown` returns. That leaves out a node whose outputs still
+/// wait for a disk write. No other node has seen its state, and a crash could undo it.
 fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) -> Judgement {
     for id in cluster.nodes() {
         if let Some(node) = cluster.shown(id) {
@@ -89,11 +97,13 @@ fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) ->
     Ok(())
 }
 
-/// Returns whether the disk rules out a vote for another candidate in this term.
+/// Returns whether the disk rules out a vote for another candidate in this term. It does if it has
+/// the vote, or a later term, because a node never votes in an earlier term than its own.
 fn is_bound_to(disk: &Durable, candidate: NodeId, term: u64) -> bool {
     disk.term > term || (disk.term, disk.vote) == (term, Some(candidate))
 }
 
+/// Checks that the votes of a candidate, and those that elected a new leader, are durable.
 fn counted_votes<A: Scope>(cluster: &Cluster<RaftModel<A>>, id: NodeId, node: &Raft) -> Judgement {
     let term = node.term;
     let has_voted = |voter: &&NodeId| is_bound_to(cluster.durable(**voter), id, term);
@@ -105,7 +115,8 @@ fn counted_votes<A: Scope>(cluster: &Cluster<RaftModel<A>>, id: NodeId, node: &R
         ));
     }
 
-    // A leader keeps the membership that elected it until its first commit (diss. §4.1).
+    // A leader's votes can be recounted only while it has the membership that elected it. It keeps
+    // that at least until its first commit (diss. §4.1).
     if node.leads() && !node.has_committed_own_term() {
         let voters = &node.membership().voters;
         let (votes, all) = (voters.iter().filter(has_voted).count(), voters.len());
@@ -118,6 +129,7 @@ fn counted_votes<A: Scope>(cluster: &Cluster<RaftModel<A>>, id: NodeId, node: &R
     Ok(())
 }
 
+/// Checks that the leader which a node follows has won the node's term.
 fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
     let (Some(leader), term) = (node.leader, node.term) else {
         return Ok(());
@@ -125,7 +137,8 @@ fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raf
     // The *ghost* is the model's record of the past, such as the winner of each term.
     let has_won = match cluster.ghost().leaders.get(&term) {
         Some(winner) => *winner == leader,
-        // A leader's appends can be sent before the model has observed it as a leader.
+        // A leader's appends can be sent before the model has observed it as a leader. Then demand
+        // only that its vote for itself is durable.
         None => is_bound_to(cluster.durable(leader), leader, term),
     };
     if !has_won {
@@ -134,6 +147,7 @@ fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raf
     Ok(())
 }
 
+/// Checks that each follower's disk has the entry at the leader's match index for it.
 fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
     let Role::Leader(leadership) = &node.role else {
         return Ok(());
@@ -141,8 +155,9 @@ fn match_indexes<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Ra
     for (follower, progress) in leadership.followers.iter() {
         let (disk, index) = (cluster.durable(*follower), progress.matched);
         // A follower in a later term may have replaced the entry, so its disk proves nothing.
-        if index > node.log.last_index() || !has_entry(disk, node, index) && disk.term <= node.term
-        {
+        let is_in_later_term = disk.term > node.term;
+        let is_beyond_own_log = index > node.log.last_index();
+        if is_beyond_own_log || (!has_entry(disk, node, index) && !is_in_later_term) {
             return Err(format!(
                 "believes that the disk of {follower} has its log up to index {index}"
             ));
@@ -156,11 +171,14 @@ fn has_entry(disk: &Durable, leader: &Raft, index: u64) -> bool {
     match leader.log.term_at(index) {
         _ if index <= disk.snapshot.head.last.index => true,
         Some(term) => disk.log.term_at(index) == Some(term),
-        // The leader has compacted the entry.
+        // The leader has compacted the entry, so its term cannot be compared.
         None => index <= disk.log.last_index(),
     }
 }
 
+/// Checks a leader's record of each follower. The latest round that it counts for the follower (0
+/// for none) must have begun, and the follower must have answered it. A follower that counts as
+/// heard must have the leader's term, or a later one, on its disk.
 fn confirmed_rounds<A: Scope>(
     cluster: &Cluster<RaftModel<A>>,
     _: NodeId,
@@ -182,7 +200,7 @@ fn confirmed_rounds<A: Scope>(
             ));
         }
 
-        // `call` returns the followers that were heard in this period. It also resets them, hence
+        // `roll.call()` returns the followers that were heard lately. It also resets them, hence
         // the clone.
         let is_heard = || round > 0 || leadership.roll.clone().call().contains(follower);
         if cluster.durable(*follower).term < term && is_heard() {
@@ -194,6 +212,7 @@ fn confirmed_rounds<A: Scope>(
     Ok(())
 }
 
+/// Checks that the highest committed entry is safe from crashes, and then each leader's own count.
 fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
     // The highest index that any node has ever committed.
     let last = cluster.ghost().commit();
@@ -202,8 +221,11 @@ fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>
     judge_each(cluster, own_commit)
 }
 
-/// Checks that a majority has a leader's last committed entry on disk. The leader has counted by
-/// its latest membership, unless it appended that membership after the commit.
+/// Checks that a majority has a leader's last committed entry on disk.
+///
+/// The leader has counted a majority of the membership that was its latest at the time. It may have
+/// appended a new membership since. So a majority of either the latest or the committed one will
+/// do.
 fn own_commit<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raft) -> Judgement {
     if !node.leads() || !node.has_committed_own_term() {
         return Ok(());

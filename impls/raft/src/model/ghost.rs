@@ -21,18 +21,19 @@ use tribunal_search::system::{Draft, Judgement, NodeEvent, Violation};
 pub struct Ghost {
     /// The leader of each term. Two leaders of one term need not lead at the same time.
     pub leaders: Map<u64, NodeId>,
-    /// The terms whose leader crashed before any of its entries was committed in a later term. The
-    /// goal "a crashed leader's entry survives" needs them.
+    /// The terms whose leader has crashed. The goal "a crashed leader's entry survives" looks for
+    /// an entry of such a term that was committed in a later term. The crash must come first, so a
+    /// term is not added if such a commit has already happened.
     pub fallen: Set<u64>,
     /// The terms whose leader told another node to start an election, in a leadership transfer. The
     /// goal "a leader makes way" needs them.
     pub made_way: Set<u64>,
     /// The committed entries, by index.
     pub committed: Map<u64, CommittedEntry>,
-    /// The commit index when a client last received a result. Durability of Acknowledged Writes
-    /// checks that the entries up to here are durable.
+    /// The highest index that any node had committed when a client last received a result.
+    /// Durability of Acknowledged Writes checks that the entries up to here are durable.
     pub acknowledged: u64,
-    /// The vote of each node in each term; empty if votes are not checked
+    /// The candidate that got each vote, by `(term, voter)`; empty if votes are not checked
     /// ([`Scope::JUDGES_VOTES`]).
     pub votes: Map<(u64, NodeId), NodeId>,
     /// The latest `(term, round)` that each node has replied to. Before it answers reads, a leader
@@ -95,7 +96,7 @@ impl Ghost {
     }
 
     /// Returns whether an entry of `term` was committed in a later term.
-    fn has_outlived(&self, term: u64) -> bool {
+    fn has_late_commit(&self, term: u64) -> bool {
         let mut committed = self.committed.values();
         committed.any(|each| each.entry.term == term && each.term > term)
     }
@@ -120,6 +121,7 @@ pub(super) fn observe<A: Scope>(
     event: NodeEvent<'_, Raft>,
     broken: &mut Vec<Violation>,
 ) {
+    // The node is exactly as the ghost last saw it.
     if event.shows_nothing_new() {
         return;
     }
@@ -160,7 +162,7 @@ pub(super) fn observe<A: Scope>(
             let led = ghost.leaders.iter().rfind(|(_, leader)| **leader == node);
             if let Some(term) = led.map(|(term, _)| *term)
                 && !ghost.fallen.contains(&term)
-                && !ghost.has_outlived(term)
+                && !ghost.has_late_commit(term)
             {
                 ghost.fallen.insert(term);
             }
@@ -218,6 +220,7 @@ fn record_vote(
     message: &Message,
 ) -> Judgement {
     let (term, candidate) = match *message {
+        // `Vote` is the paper's RequestVote, whose sender has voted for itself.
         Message::Vote { term, .. } => (term, from),
         Message::VoteReply { term, granted } if granted => (term, to),
         _ => return Ok(()),
@@ -235,6 +238,10 @@ fn record_vote(
 }
 
 /// State Machine Safety: no two nodes apply different entries at one index (§5.4.3).
+///
+/// Compares the node's committed entries with the ghost's, and records those that the ghost lacks.
+/// This runs after every step, so it first skips three prefixes of the log: the entries that are
+/// deleted, those that an earlier step has checked, and those that are equal to the ghost's.
 fn record_commits(
     ghost: &mut Draft<'_, Ghost>,
     node: NodeId,
@@ -242,8 +249,9 @@ fn record_commits(
     after: &Raft,
 ) -> Judgement {
     // The base is the last entry that a compaction has deleted. One step can commit entries and
-    // delete them. They are then still in the log from before the step, provided that it has the
-    // new base.
+    // delete them, so take those from the log before the step. That log is only of use if it has
+    // the new base: by Log Matching, its entries up to there are then the committed ones. After a
+    // snapshot from the leader, it may have other entries.
     let base = after.log().base();
     let previous_log = before.map(Raft::log).filter(|log| log.holds(base));
     let first_available = previous_log.map_or(base.index, |log| log.base().index) + 1;

@@ -1,10 +1,19 @@
 //! The recovery properties of Raft, and the states in which they apply. Each says that from certain
-//! states, the cluster can still reach a goal within a small budget of events. The *core* is the
-//! set of nodes that run and can reach each other.
+//! states, the cluster can still reach a goal within a small budget of events.
 //!
 //! In a `Recovery`, `from` selects those states, `to` is the goal, and `grant` the budget. With
 //! `repairs`, stopped nodes first restart from their disks. `exists: true` demands that a path to
 //! the goal exists.
+//!
+//! | property | from | goal | elections |
+//! |---|---|---|---|
+//! | `catches_up` | any state | all members have committed the leader's log | allowed |
+//! | `answers_clients` | a leader has the latest term | the same, and no client waits | none |
+//! | `goes_on` | some nodes are stopped, and a majority runs | a leader with a majority has committed its log | allowed |
+//! | `termination` | a majority runs | a leader has a majority | allowed |
+//!
+//! In a budget, `Limit::Elections` counts election timeouts, and `Limit::Timers` the other
+//! timeouts, such as heartbeats.
 //!
 //! `believed` returns a node's state in memory. `shown` returns it only if no output of the node
 //! still waits for the disk.
@@ -32,7 +41,8 @@ pub(super) fn properties<A: Scope>() -> [Property<RaftModel<A>>; 4] {
     ]
 }
 
-/// Describes the states in which `property` is not checked, for the report.
+/// Describes the states in which `property` is not checked, for the report. Some of these
+/// properties are defined elsewhere, such as those of simulations.
 pub(super) fn exemption(property: &str) -> Option<&'static str> {
     match property {
         IS_ANSWERED | LEFT_BEHIND => Some("while an election is needed, or a majority is missing"),
@@ -89,7 +99,7 @@ fn goes_on<A: Scope>() -> Property<RaftModel<A>> {
             from: |system, cluster| {
                 cluster.running().count() < cluster.size() && majorities_run(system, cluster)
             },
-            to: |_, cluster| followed_leaders(cluster).any(takes_writes),
+            to: |_, cluster| followed_leaders(cluster).any(is_ready_for_writes),
             goal: "a leader that a majority follows, and that has committed its whole log",
             grant: election_bounds,
             repairs: false,
@@ -117,26 +127,26 @@ fn majorities_run<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -
     has_majorities(cluster, &Vec::from_iter(cluster.running()))
 }
 
-/// Returns whether `core` has a majority of the latest committed membership, and of every later one
-/// that a node knows or may still learn: an uncommitted entry may be committed or lost (diss.
-/// §4.1).
+/// Returns whether the nodes in `core`, which run and can reach each other, are enough to make
+/// progress. They need a majority of the latest committed membership. They also need one of every
+/// later membership that a node knows or may still learn, because an uncommitted entry may be
+/// either committed or lost (Ongaro's dissertation, §4.1).
 pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[NodeId]) -> bool {
     if core.len() == cluster.size() {
         return true;
     }
 
-    // The *ghost* is the model's record of all commits. It misses an entry that is committed and
-    // compacted in one step, but a snapshot has that.
+    // Find the latest committed membership. The *ghost* is the model's record of all committed
+    // entries. It misses an entry that is committed and compacted in one step, so also ask each
+    // node for its membership at its commit index.
     let entries = cluster.ghost().committed.iter();
-    let in_entries =
+    let from_ghost =
         entries.filter_map(|(index, each)| Some((*index, membership_in(&each.entry)?)));
     let machines = || cluster.nodes().map(|node| cluster.believed(node));
-    let in_machines = machines()
+    let from_nodes = machines()
         .map(|node| node.memberships.up_to(node.commit))
         .filter(|(_, membership)| !membership.voters.is_empty());
-    let latest = in_entries
-        .chain(in_machines)
-        .max_by_key(|(index, _)| *index);
+    let latest = from_ghost.chain(from_nodes).max_by_key(|(index, _)| *index);
     let (committed_at, committed) = latest.expect("a founder always knows a membership");
 
     let suffices = |membership: &Membership| membership.is_majority(core.iter().copied());
@@ -188,7 +198,7 @@ fn followed_leaders<A: Scope>(cluster: &Cluster<RaftModel<A>>) -> impl Iterator<
 }
 
 /// Returns whether a leader has committed its whole log, and accepts more writes.
-fn takes_writes(leader: &Raft) -> bool {
+fn is_ready_for_writes(leader: &Raft) -> bool {
     leader.has_committed_own_term()
         && leader.commit() == leader.log().last_index()
         && !leader.is_transferring()
@@ -203,9 +213,11 @@ fn all_caught_up<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) ->
     else {
         return false;
     };
-    let is_level = |node: &Raft| node.term() == leader.term() && node.commit() == leader.commit();
+    let has_caught_up =
+        |node: &Raft| node.term() == leader.term() && node.commit() == leader.commit();
     let mut members = leader.membership().members();
-    takes_writes(leader) && members.all(|node| cluster.shown(node).is_some_and(is_level))
+    is_ready_for_writes(leader)
+        && members.all(|node| cluster.shown(node).is_some_and(has_caught_up))
 }
 
 /// Returns the budget for a recovery by heartbeats, without an election.
@@ -213,21 +225,29 @@ fn heartbeat_bounds(bounds: Bounds) -> Bounds {
     bounds.with(Limit::Elections, 0).with(Limit::Timers, 2)
 }
 
-/// The number of events that a healed core needs to elect a leader.
+/// Returns the budget of timeouts in which a connected majority can elect a leader.
 ///
-/// Without pre-votes, one election spreads the latest term; then the node with the best log wins
-/// another. With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader
-/// refuse. So first, each leader sends one heartbeat: the other nodes follow the latest leader, and
-/// earlier leaders step down. If there is no leader, the node with the best log asks for pre-votes,
-/// to learn of later terms. Then the other nodes time out and forget their leader, and the node
-/// with the best log asks again and stands for election.
+/// Without pre-votes, that takes two elections. The first spreads the latest term, and the node
+/// with the best log then wins the second.
+///
+/// With pre-votes, only nodes that ask learn of a later term, and nodes that know a leader refuse.
+/// So it takes these steps:
+///
+/// 1. Each leader sends one heartbeat. The other nodes follow the latest leader, and earlier
+///    leaders step down. That is at most one timer for each node.
+/// 2. If there is no leader, the node with the best log asks for pre-votes, to learn of later
+///    terms.
+/// 3. The other nodes time out, and so forget their leader.
+/// 4. The node with the best log asks again, and stands for election.
+///
+/// Steps 2 to 4 take an election timeout for each node, and a second one for the winner.
 fn election_bounds(bounds: Bounds) -> Bounds {
     // Allow one more election if nodes can stop, because the stopped node may have been the only
     // one to know the latest term.
-    let unheard = u8::from(bounds.get(Limit::Halts) > 0);
+    let extra_election = u8::from(bounds.get(Limit::Halts) > 0);
     match bounds.setting(SETTINGS, PRE_VOTE.name) {
         0 => bounds
-            .with(Limit::Elections, 2 + unheard)
+            .with(Limit::Elections, 2 + extra_election)
             .with(Limit::Timers, 1),
         _ => bounds
             .with(Limit::Elections, bounds.nodes + 1)

@@ -26,6 +26,21 @@
 //! - the properties that compare a node's *beliefs* about other nodes with the truth
 //!   (`checks_beliefs`);
 //! - liveness (`checks_liveness`).
+//!
+//! # Modules
+//!
+//! This file has the settings, the nodes' configuration (`first_config`), and the implementation of
+//! `ModelSystem`, which mostly delegates:
+//!
+//! | module | holds |
+//! |---|---|
+//! | `scope` | the two systems |
+//! | `properties`, `steps`, `beliefs`, `liveness` | the properties of states, of single steps, of beliefs, and of recovery |
+//! | `addresses` | the addresses of added nodes, and their properties |
+//! | `ghost` | the record of past events that the nodes themselves forget |
+//! | `profiles`, `features`, `prefixes` | the predefined searches, the building blocks of generated ones, and their prefixes |
+//! | `dead_messages` | the messages that a search may drop |
+//! | `describe`, `card` | the texts for counterexamples, and the pictures for `tribunal explore` |
 
 mod addresses;
 mod beliefs;
@@ -153,8 +168,8 @@ impl<A: Scope> RaftModel<A> {
     }
 
     /// Returns whether the properties about beliefs are checked by default. They are, unless a
-    /// seeded bug of the enum `Wrong` is on. They stay on with the few newer bugs, which are not in
-    /// `config.bug` (see `first_config`).
+    /// seeded bug of the enum `Wrong` is on. A bug that is newer than that enum is not in
+    /// `config.bug` (see `first_config`), and so leaves them on.
     fn checks_beliefs(&self) -> bool {
         self.config.bug.is_none()
     }
@@ -209,7 +224,7 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     // At least one node must be a voter.
     let spares = value_of(&SPARES).min(bounds.nodes - 1);
-    let server = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
+    let server_defaults = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
     // The effects of the setting `LIMIT`.
     let low = LowLimits::of(bounds, SETTINGS);
     let sessions = register::sessions_used(bounds) + u64::from(value_of(&SESSIONS));
@@ -235,11 +250,11 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
         chunk_max: value_of(&CHUNK) as usize,
         compact_after: Some(value_of(&COMPACT_AFTER).into()).filter(|after| *after > 0),
         compact_keep: keep,
-        sessions_max: low.sessions_max(server.sessions_max),
+        sessions_max: low.sessions_max(server_defaults.sessions_max),
         // The client sessions that are open from the start.
         sessions_founding: sessions.max(low.founding_sessions()),
         bug: bug.and_then(Wrong::named),
-        ..server
+        ..server_defaults
     }
 }
 
@@ -438,10 +453,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
-        seen: NodeEvent<'_, Raft>,
+        event: NodeEvent<'_, Raft>,
         broken: &mut Vec<Violation>,
     ) {
-        ghost::observe(self, ghost, seen, broken);
+        ghost::observe(self, ghost, event, broken);
     }
 
     fn has_step_rules(&self) -> bool {
@@ -449,7 +464,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     /// Checks the rules about a single step of a node. A check of elections has only the rule about
-    /// votes.
+    /// votes. `before` is `None` if the node has just started, and there is nothing to compare.
     fn judge_step(&self, node: NodeId, before: Option<&Raft>, after: &Raft) -> Vec<Violation> {
         let only_votes = self.checks_votes();
         before.map_or(Vec::new(), |before| {

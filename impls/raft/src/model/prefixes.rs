@@ -1,9 +1,19 @@
 //! Event sequences that lead to interesting states of a Raft cluster, from which a check can start.
 //!
-//! `Deliver` and `Lose` name the sender first. `Settle` delivers all messages between some nodes
-//! and completes their disk writes, and `SettleBefore` holds back the messages that match. The
-//! number in `Crash` says how many unfinished disk writes survive. The number in `Request` selects
-//! a planned operation: first come the writes, and then the reads.
+//! | step | meaning |
+//! |---|---|
+//! | `Expire(n, timer)` | a timer of `n` expires |
+//! | `Deliver(from, to, matches)` | the first matching message arrives |
+//! | `Lose(from, to, matches)` | all matching messages are lost |
+//! | `Persist(n)` | the disk writes of `n` complete |
+//! | `Settle(nodes)` | messages among these nodes arrive, and their disk writes complete, until nothing changes |
+//! | `SettleBefore(nodes, matches)` | the same, but matching messages stay in flight |
+//! | `Crash(n, k)` | `n` crashes, and `k` of its unfinished disk writes survive |
+//! | `Request(i, n)` | `n` receives the clients' operation `i`; the writes come first, and then the reads |
+//! | `Administer(n, request)` | `n` receives an operator's request |
+//!
+//! A prefix has three nodes, unless it says otherwise. `with_needs` names the events, such as
+//! writes, that the bounds must allow for it.
 
 use super::addresses::addresses_of;
 use crate::Request::{Compact, Reconfigure};
@@ -34,14 +44,14 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .then(elect(N1, N3))
         .then([Expire(N1, Timer::Heartbeat)]),
-        // n1 stands in term 1, and again in term 2 before n2's vote has arrived.
+        // n1 is a candidate in term 1, and again in term 2 before n2's vote has arrived.
         Prefix::new(
             "late-grant",
             "n1 is a candidate in term 2, and n2's vote for term 1 is in flight to it",
         )
-        .then(stand(N1, N2))
+        .then(become_candidate(N1, N2))
         .then([Deliver(N1, N2, is_vote), Lose(N1, N3, any)])
-        .then(stand(N1, N2)),
+        .then(become_candidate(N1, N2)),
         Prefix::new(
             "rivals",
             "n1 led term 1 and n2 leads term 2, each with an entry that no other \
@@ -88,8 +98,8 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
             "contested",
             "n1 and n3 are candidates in term 1; n2 has voted for n1, and does not know of n3 yet",
         )
-        .then(stand(N1, N2))
-        .then(stand(N3, N2))
+        .then(become_candidate(N1, N2))
+        .then(become_candidate(N3, N2))
         .then([Persist(N1), Persist(N3)])
         .then([Deliver(N1, N2, is_vote), Persist(N2)])
         .then([Lose(N1, N3, any), Lose(N3, N1, any)]),
@@ -187,7 +197,7 @@ fn elected() -> Vec<PrefixStep<Raft>> {
     [elect(N1, N3), rounds].concat()
 }
 
-/// n1 leads term 1. n2 knows that n1's first entry is committed, but n3 does not.
+/// n1 leads term 1, and n2 knows that n1's first entry is committed. n3 has received nothing.
 fn behind() -> Vec<PrefixStep<Raft>> {
     vec![
         Expire(N1, Timer::Election),
@@ -229,12 +239,12 @@ fn pre_vote(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
 
 /// `voter` elects `node`, whose other requests and first appends stay in transit.
 fn elect(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
-    [stand(node, voter), vote(node, voter)].concat()
+    [become_candidate(node, voter), vote(node, voter)].concat()
 }
 
 /// `node` becomes a candidate. If it holds a pre-vote first, `voter` grants it.
-fn stand(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
-    let is_other = |message: &Message| {
+fn become_candidate(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
+    let is_not_pre_vote = |message: &Message| {
         !matches!(
             message,
             Message::PreVote { .. } | Message::PreVoteReply { .. }
@@ -242,7 +252,7 @@ fn stand(node: NodeId, voter: NodeId) -> Vec<PrefixStep<Raft>> {
     };
     vec![
         Expire(node, Timer::Election),
-        SettleBefore(vec![node, voter], is_other),
+        SettleBefore(vec![node, voter], is_not_pre_vote),
     ]
 }
 

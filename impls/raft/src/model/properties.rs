@@ -1,7 +1,19 @@
 //! The properties of a Raft cluster, with the names of the paper's Figure 3, and the goals.
 //!
-//! The *ghost* is the model's record of past leaders and commits. `shown` returns a node's state,
-//! or `None` while its outputs still wait for its disk.
+//! The *ghost* is the model's record of past leaders and commits. A property is checked in one of
+//! two places:
+//!
+//! - `Check::Cluster` and `Check::Pair` name a function in this file, which looks at one state.
+//! - `Property::observed` only declares a property that is checked at each step, when the ghost is
+//!   updated.
+//!
+//! The functions read a node through `shown`, which returns `None` while the node's outputs still
+//! wait for its disk. No other node has seen that state, and a crash could undo it, so it may
+//! contradict the others without a bug.
+//!
+//! `RaftSystem` is the model of all of Raft. There is also a model of only its elections, and the
+//! functions that are generic over `Scope` fit both. A goal's `needs` are the lowest bounds at
+//! which a search must reach it.
 
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
@@ -17,7 +29,7 @@ use tribunal_search::register;
 use tribunal_search::system::{Check, Goal, Judgement, Property};
 
 pub(super) fn properties() -> Vec<Property<RaftSystem>> {
-    let own = [
+    let of_raft = [
         election_safety(),
         Property {
             name: "Log Matching",
@@ -42,13 +54,14 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
         ),
         addresses::members_know_each_other(),
     ];
-    // `false` selects all rules about single steps, not only the one about votes.
-    let own = own.into_iter().chain(steps::properties(false));
-    own.chain(register::properties()).collect()
+    // Add all rules about single steps, and the properties that clients of a register can see.
+    let only_votes = false;
+    let of_raft = of_raft.into_iter().chain(steps::properties(only_votes));
+    of_raft.chain(register::properties()).collect()
 }
 
 pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
-    let own: [Goal<RaftSystem>; 5] = [
+    let of_raft: [Goal<RaftSystem>; 5] = [
         elected(),
         Goal {
             name: "a crashed leader's entry survives",
@@ -56,10 +69,10 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
             needs: &[(Limit::Elections, 2), (Limit::Crashes, 1)],
             reached: |_, cluster| {
                 let ghost = cluster.ghost();
-                // `each.term` is the term of the commit, and `each.entry.term` that of the leader
-                // that created the entry. `fallen` has the terms whose leader crashed.
-                let survives = |each: &super::ghost::CommittedEntry| {
-                    each.term > each.entry.term && ghost.fallen.contains(&each.entry.term)
+                // `commit.term` is the term of the commit, and `commit.entry.term` that of the
+                // leader that created the entry. `fallen` has the terms whose leader crashed.
+                let survives = |commit: &super::ghost::CommittedEntry| {
+                    commit.term > commit.entry.term && ghost.fallen.contains(&commit.entry.term)
                 };
                 ghost.committed.values().any(survives)
             },
@@ -81,7 +94,7 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
         },
         transferred(),
     ];
-    own.into_iter().chain(register::goals()).collect()
+    of_raft.into_iter().chain(register::goals()).collect()
 }
 
 /// Declares Election Safety, which [`super::ghost`] checks.
@@ -133,14 +146,16 @@ fn log_matching(
         return Ok(());
     };
     let (left, right) = (left.log(), right.log());
-    // Find the last index at which both logs have the same term. They must be equal up to there.
+    // Find the last index at which both logs have the same term. They must be equal up to there. A
+    // log's *base* is the last entry that it has compacted away, so begin at the later base.
     let first = left.base().index.max(right.base().index);
     let last = left.last_index().min(right.last_index());
     let agree_at = |index: &u64| left.term_at(*index) == right.term_at(*index);
     let Some(agreed) = (first..=last).rev().find(agree_at) else {
         return Ok(());
     };
-    // One log has its base at `first`, so only the terms can be compared there.
+    // A log keeps only the term of its base. So compare terms at `first`, and whole entries after
+    // it.
     let count = (agreed - first) as usize;
     if left.slice(first + 1, count) == right.slice(first + 1, count) && agree_at(&first) {
         return Ok(());
@@ -158,11 +173,11 @@ fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A
             continue;
         };
         // Entries before the end of the snapshot are left to Snapshot Integrity.
-        for (index, each) in committed.range(leader.snapshot().head.last.index..) {
-            if each.term < leader.term() && !has_entry(leader, *index, &each.entry) {
-                let (own, term) = (leader.term(), each.term);
+        for (index, commit) in committed.range(leader.snapshot().head.last.index..) {
+            if commit.term < leader.term() && !has_entry(leader, *index, &commit.entry) {
+                let (leader_term, term) = (leader.term(), commit.term);
                 return Err(format!(
-                    "{node} leads term {own} without the entry at index {index} that was committed in term {term}"
+                    "{node} leads term {leader_term} without the entry at index {index} that was committed in term {term}"
                 ));
             }
         }
@@ -173,20 +188,23 @@ fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A
 /// Returns whether a node has an entry, or a snapshot that covers it. Snapshot Integrity checks the
 /// snapshot's content.
 fn has_entry(node: &Raft, index: u64, entry: &Entry) -> bool {
-    let shown = node.snapshot().head.last;
-    match index.cmp(&shown.index) {
+    let snapshot_end = node.snapshot().head.last;
+    match index.cmp(&snapshot_end.index) {
         Ordering::Less => true,
-        Ordering::Equal => shown.term == entry.term,
+        Ordering::Equal => snapshot_end.term == entry.term,
         Ordering::Greater => node.log().get(index) == Some(entry),
     }
 }
 
+/// Checks the entries up to `acknowledged`, the highest index that was committed when a client last
+/// received a result.
 fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
     are_durable(system, cluster, 1..=cluster.ghost().acknowledged)
         .map_err(|why| format!("a client received the response for {why}"))
 }
 
-/// Checks that enough disks have the committed entries at `indices`.
+/// Checks that enough disks have the committed entries at `indices`. The error is the end of a
+/// sentence, which the caller begins.
 ///
 /// If the membership can change, an entry may have been committed by a majority of an earlier
 /// membership, which need not be a majority of the latest one. The entry is still safe if every
@@ -198,13 +216,15 @@ pub(super) fn are_durable<A: Scope>(
 ) -> Judgement {
     let ghost = cluster.ghost();
     let (first, last) = indices.into_inner();
+    // Entries are numbered from 1, so the range has none.
     if last == 0 {
         return Ok(());
     }
 
-    let founding = system.first_voters();
+    // The latest committed membership, or the initial one if no change has been committed.
+    let initial_voters = system.first_voters();
     let membership = ghost.membership();
-    let voters = membership.map_or(founding, |membership| &membership.voters);
+    let voters = membership.map_or(initial_voters, |membership| &membership.voters);
     let majority = majority(voters.len());
     // If the membership can change, require only enough disks to overlap with every majority.
     let needed = match system.bounds.get(Limit::Changes) {
@@ -215,10 +235,13 @@ pub(super) fn are_durable<A: Scope>(
     let disks: Vec<&Durable> = voters.iter().map(|node| cluster.durable(*node)).collect();
     let compacted = |disk: &Durable| disk.snapshot.head.last.index;
     // Skip the entries that every disk has in its snapshot.
-    let in_all = disks.iter().map(|disk| compacted(disk)).min().unwrap_or(0);
-    for (index, each) in ghost.committed.range(first.max(in_all + 1)..=last) {
+    let compacted_by_all = disks.iter().map(|disk| compacted(disk)).min().unwrap_or(0);
+    for (index, commit) in ghost
+        .committed
+        .range(first.max(compacted_by_all + 1)..=last)
+    {
         let holds = |disk: &&&Durable| {
-            compacted(disk) >= *index || disk.log.get(*index) == Some(&each.entry)
+            compacted(disk) >= *index || disk.log.get(*index) == Some(&commit.entry)
         };
         let holders = disks.iter().filter(holds).take(needed).count();
         if holders < needed {

@@ -1,7 +1,12 @@
-//! The properties of a single step of a Raft node. They reveal a mistake long before it does harm.
+//! The properties of a single step of a Raft node. The model checker calls `judge` with the node's
+//! state before and after each of its steps.
 //!
-//! A *round of reads* is one exchange of heartbeats, by which a leader confirms that it still leads
-//! before it answers the waiting reads.
+//! These properties reveal a mistake long before it does harm. A node that forgets its vote breaks
+//! one at once, while it takes many more steps until a term has two leaders.
+//!
+//! `RULES` lists them, each with its function. That function's error completes a sentence that
+//! begins with the node's name. §n is a section of the Raft paper, and diss. §n one of Ongaro's
+//! dissertation.
 
 use std::ptr;
 
@@ -80,7 +85,8 @@ static RULES: [StepRule; 11] = [
     ),
 ];
 
-/// Returns the rules to check. Checks of elections include only the rule about votes.
+/// Returns the rules to check. `only_votes` is set for `raft-election`, the system that checks only
+/// Raft's elections.
 fn active_rules(only_votes: bool) -> impl Iterator<Item = &'static StepRule> {
     let is_active = move |name| !only_votes || name == VOTE_STAYS;
     RULES.iter().filter(move |(name, ..)| is_active(*name))
@@ -136,38 +142,40 @@ fn leader_appends_only(before: &Raft, after: &Raft) -> Judgement {
 
 /// Returns whether a log still has its previous entries, except those in a snapshot.
 fn keeps_entries(before: &Log, after: &Log) -> bool {
-    let dropped = after.base().index;
-    let mut held = before.indexed().filter(|(index, _)| *index > dropped);
-    before == after || held.all(|(index, entry)| after.get(index) == Some(entry))
+    let snapshot_end = after.base().index;
+    let mut must_stay = before.indexed().filter(|(index, _)| *index > snapshot_end);
+    before == after || must_stay.all(|(index, entry)| after.get(index) == Some(entry))
 }
 
 fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
     // A candidate has voted for itself, so its vote gives its name.
-    let (true, Some(own)) = (after.role() == "candidate", after.vote()) else {
+    let (true, Some(candidate)) = (after.role() == "candidate", after.vote()) else {
         return Ok(());
     };
-    match before.term() == after.term() || may_be_voter(after, own) {
+    // Only a step that raises the term begins an election.
+    match before.term() == after.term() || may_be_voter(after, candidate) {
         true => Ok(()),
         false => Err(format!("stands in term {}, but is no voter", after.term())),
     }
 }
 
-/// Returns whether a node votes in the membership that it knows to be committed, or in a later one.
-/// After a restart, it may not know that its promotion or its removal is committed.
-fn may_be_voter(node: &Raft, own: NodeId) -> bool {
+/// Returns whether `node`, whose name is `id`, votes in the membership that it knows to be
+/// committed, or in a later one in its log. Any of these may be the committed one, because a node
+/// can be behind with its commit index, as after a restart.
+fn may_be_voter(node: &Raft, id: NodeId) -> bool {
     let entries = node.log().indexed();
-    let open = entries.filter(|(index, _)| *index > node.commit());
-    let open = open.filter_map(|(_, entry)| super::membership_in(entry));
-    let mut possible = open.chain([node.committed_membership()]);
-    possible.any(|membership| membership.voters.contains(&own))
+    let uncommitted = entries.filter(|(index, _)| *index > node.commit());
+    let later_memberships = uncommitted.filter_map(|(_, entry)| super::membership_in(entry));
+    let mut possible = later_memberships.chain([node.committed_membership()]);
+    possible.any(|membership| membership.voters.contains(&id))
 }
 
 fn removed_leader_steps_down(before: &Raft, after: &Raft) -> Judgement {
     // A leader knows itself as the leader, which gives its name.
-    let Some(own) = after.leader().filter(|_| keeps_leading(before, after)) else {
+    let Some(leader) = after.leader().filter(|_| keeps_leading(before, after)) else {
         return Ok(());
     };
-    if !may_be_voter(after, own) {
+    if !may_be_voter(after, leader) {
         let term = after.term();
         return Err(format!(
             "has committed its own removal, but still leads term {term}"
@@ -178,8 +186,8 @@ fn removed_leader_steps_down(before: &Raft, after: &Raft) -> Judgement {
 
 fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {
     let newest_first = after.log().indexed().rev();
-    let mut open = newest_first.take_while(|(index, _)| *index > after.commit());
-    let latest = open.find_map(|(_, entry)| super::membership_in(entry));
+    let mut uncommitted = newest_first.take_while(|(index, _)| *index > after.commit());
+    let latest = uncommitted.find_map(|(_, entry)| super::membership_in(entry));
     let expected = latest.unwrap_or(after.committed_membership());
     // Comparing the pointers first saves comparing the sets.
     match ptr::eq(after.membership(), expected) || after.membership() == expected {
@@ -208,31 +216,34 @@ fn address_stays(before: &Raft, after: &Raft) -> Judgement {
 }
 
 fn terms_rise(_: &Raft, after: &Raft) -> Judgement {
-    let mut last = after.log().base().term;
+    // The base of a log is the last entry in its snapshot.
+    let mut previous = after.log().base().term;
     for (index, entry) in after.log().indexed() {
-        if entry.term < last || entry.term > after.term() {
-            let (term, own) = (entry.term, after.term());
+        if entry.term < previous || entry.term > after.term() {
+            let (term, current) = (entry.term, after.term());
             return Err(format!(
-                "is in term {own} and has an entry of term {term} at index {index}, after one of term {last}"
+                "is in term {current} and has an entry of term {term} at index {index}, after one of term {previous}"
             ));
         }
-        last = entry.term;
+        previous = entry.term;
     }
     Ok(())
 }
 
 fn commits_own_term(before: &Raft, after: &Raft) -> Judgement {
     let (commit, term) = (after.commit(), after.term());
-    let ends_in = after.log().term_at(commit);
-    if !keeps_leading(before, after) || commit <= before.commit() || ends_in == Some(term) {
+    let term_at_commit = after.log().term_at(commit);
+    if !keeps_leading(before, after) || commit <= before.commit() || term_at_commit == Some(term) {
         return Ok(());
     }
-    let of = ends_in.unwrap_or_default();
+    let entry_term = term_at_commit.unwrap_or_default();
     Err(format!(
-        "leads term {term} and committed an entry of term {of} at index {commit} by counting"
+        "leads term {term} and committed an entry of term {entry_term} at index {commit} by counting"
     ))
 }
 
+/// A leader must confirm that it still leads before it answers a read. For that it sends numbered
+/// *rounds* of heartbeats, and each read waits for a round that began after the read arrived.
 fn reads_wait(before: &Raft, after: &Raft) -> Judgement {
     let (Role::Leader(earlier), Role::Leader(leadership)) = (&before.role, &after.role) else {
         return Ok(());
@@ -254,7 +265,8 @@ fn reads_wait(before: &Raft, after: &Raft) -> Judgement {
     Ok(())
 }
 
-/// The last round for which no read waits any more.
+/// Returns the round before the earliest one that a read waits for. If no read waits, that is the
+/// latest round.
 fn last_ended_round(leadership: &Leadership) -> u64 {
     let awaited = leadership.reads.iter().map(|read| read.round).min();
     awaited.map_or(leadership.round, |round| round.saturating_sub(1))
@@ -266,18 +278,18 @@ fn one_change(before: &Raft, after: &Raft) -> Judgement {
         return Ok(());
     }
     // Collect the uncommitted membership changes. An index above `last` was added in this step.
-    let open = after.log().indexed().filter(|(index, entry)| {
+    let changes = after.log().indexed().filter(|(index, entry)| {
         *index > after.commit() && matches!(entry.command, Command::Configure(_))
     });
-    let open: Vec<u64> = open.map(|(index, _)| index).collect();
-    let is_new = open.last().is_some_and(|latest| *latest > last);
-    if is_new && after.log().term_at(after.commit()) != Some(after.term()) {
+    let changes: Vec<u64> = changes.map(|(index, _)| index).collect();
+    let starts_change = changes.last().is_some_and(|latest| *latest > last);
+    if starts_change && after.log().term_at(after.commit()) != Some(after.term()) {
         return Err(format!(
             "started a membership change before it committed an entry of its term {}",
             after.term()
         ));
     }
-    match open[..] {
+    match changes[..] {
         [.., earlier, latest] if latest > last => Err(format!(
             "started a membership change at index {latest}, while the one at {earlier} is open"
         )),

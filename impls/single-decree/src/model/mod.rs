@@ -40,7 +40,7 @@ pub struct SingleDecreeSystem {
     quorums: Quorums,
 }
 
-/// Returns the value that an operation proposes: 10, 11 and so on. Only their difference matters.
+/// Returns the value that an operation proposes: 10, 11 and so on. Any distinct values would do.
 fn value_of(operation: usize) -> u64 {
     10 + operation as u64
 }
@@ -53,7 +53,8 @@ impl ModelSystem for SingleDecreeSystem {
 
     const NAME: &'static str = SingleDecree::NAME;
     const ABOUT: &'static str = SingleDecree::ABOUT;
-    /// Promises that no property notices the shortcuts by which a search skips redundant states.
+    /// Lets a search skip lost messages, steps without an effect, and some waits for a disk,
+    /// without testing whether a property could notice that. The trait lists the conditions.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
 
     fn default_bounds() -> Bounds {
@@ -140,7 +141,7 @@ impl ModelSystem for SingleDecreeSystem {
         broken: &mut Vec<Violation>,
     ) {
         let operations = usize::from(self.bounds.get(Limit::Operations));
-        let is_wanted = |value| (0..operations).any(|operation| value_of(operation) == value);
+        let is_from_client = |value| (0..operations).any(|operation| value_of(operation) == value);
         let mut ledger = Ledger {
             ghost: votes,
             quorums: &self.quorums,
@@ -151,7 +152,7 @@ impl ModelSystem for SingleDecreeSystem {
                 // A value that is durable on a node counts as its vote, even without a message: a
                 // proposer sends no message to itself.
                 if let Some((ballot, value)) = durable.accepted {
-                    ledger.proposal(SLOT, ballot, &value, is_wanted(value));
+                    ledger.proposal(SLOT, ballot, &value, is_from_client(value));
                     ledger.vote(SLOT, ballot, node);
                 }
             }
@@ -161,13 +162,16 @@ impl ModelSystem for SingleDecreeSystem {
                     ledger.learn(SLOT, &value, node, "Integrity");
                 }
             }
+            // Every message shows that its sender has promised the ballot. That includes a
+            // proposer, which is also an acceptor, and promises its own ballot before it sends
+            // `Prepare`.
             NodeEvent::Sent { from, message, .. } => match *message {
                 Message::Prepare(ballot) | Message::Promise(ballot, _) => {
                     ledger.promise(from, ballot);
                 }
                 Message::Accept(ballot, value) => {
                     ledger.promise(from, ballot);
-                    ledger.proposal(SLOT, ballot, &value, is_wanted(value));
+                    ledger.proposal(SLOT, ballot, &value, is_from_client(value));
                 }
                 Message::Accepted(ballot) => {
                     ledger.promise(from, ballot);
@@ -200,6 +204,7 @@ impl ModelSystem for SingleDecreeSystem {
                     let acceptor = cluster.durable(node);
                     let sent = cluster.ghost().promised_by(node);
                     let accepted = acceptor.accepted.map(|(ballot, _)| ballot);
+                    // The promise on disk must cover both. `None` is below every ballot.
                     match sent.max(accepted) <= Some(acceptor.promised) {
                         true => Ok(()),
                         false => Err(format!("{acceptor:?}, but {node} has promised {sent:?}")),
@@ -222,9 +227,9 @@ impl ModelSystem for SingleDecreeSystem {
                         let ballots = bounds.get(Limit::Operations) + bounds.get(Limit::Elections);
                         bounds.with(Limit::Elections, ballots + 2)
                     },
-                    // Stopped nodes first restart from their disks, and a path to the goal must
-                    // exist.
+                    // Nodes that have stopped for good first restart from their disks.
                     repairs: true,
+                    // The path must exist. `false` would forbid it.
                     exists: true,
                 }),
             },

@@ -15,7 +15,15 @@
 //! client. A message does not count as a decision, because a late reply about a finished
 //! transaction may say anything. But a node that sends a commit must have it on disk.
 //!
-//! AC1 to AC4 are rules of atomic commitment (Bernstein, Hadzilacos & Goodman 1987, §7.3).
+//! AC1 to AC4 are rules of atomic commitment (Bernstein, Hadzilacos & Goodman 1987, §7.3):
+//!
+//! | rule | demands |
+//! |---|---|
+//! | AC1 | All nodes that decide on a transaction decide the same. |
+//! | AC2 | A decision is never reversed. The response to the client counts as a decision too. |
+//! | AC3 | A transaction commits only if all participants have voted yes. |
+//! | AC4 | If all have voted yes, the transaction commits, unless there was a crash or a timeout. |
+//! | Decided Before Told | A node that reports a commit has it on disk. |
 
 use crate::{
     Committed, CoordinatorState, Durable, Message, Reason, TwoPhase, TxnId, Value, Vote, Writes,
@@ -34,7 +42,8 @@ pub struct Ghost {
     pub of: Map<TxnId, usize>,
     /// The first vote of each participant; for a coordinator, a yes is the record on its disk.
     pub voted: Map<(TxnId, NodeId), Vote>,
-    /// The transactions with a no vote, even after a yes, which a participant may have forgotten.
+    /// The transactions that got a no vote at any time. `voted` may not show that: a participant
+    /// that has voted yes, and has since forgotten the transaction, votes no if it is asked again.
     pub denied: Set<TxnId>,
     /// The prepared transactions on disks, with their writes.
     pub prepared: Map<(TxnId, NodeId), Writes>,
@@ -71,9 +80,9 @@ pub(super) fn observe(
     };
     match event {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
-        // The node has taken a step, and none of its outputs still waits for its disk. Look at the
-        // transactions that it coordinates: it sends no `Execute` for its own keys, so the messages
-        // may never show the append that identifies a transaction.
+        // `Shown` means that the node has taken a step, and none of its outputs still waits for its
+        // disk. A coordinator sends no `Execute` for its own keys, so the append that identifies a
+        // transaction may never appear in a message. Look for it in the coordinator's state too.
         NodeEvent::Shown { after, .. } => {
             for (txn, coordinated) in after.coordinated() {
                 if let CoordinatorState::Executing { operations, .. } = coordinated {
@@ -177,8 +186,8 @@ impl TxnRecorder<'_, '_> {
         }
     }
 
-    /// Records a decision, and checks it. AC1: all decisions are the same. AC2: so are the
-    /// responses to clients. AC3: a commit needs all votes.
+    /// Records a node's decision. Checks it against the node's earlier decision (AC2), those of
+    /// other nodes (AC1), the client's response (AC2), and the votes (AC3).
     fn record_decision(&mut self, txn: TxnId, node: NodeId, commit: bool) {
         let known = self.ghost.decided.get(&(txn, node));
         if known == Some(&commit) {
@@ -196,6 +205,8 @@ impl TxnRecorder<'_, '_> {
             self.report("AC1", why);
         }
         self.ghost.decided.insert((txn, node), commit);
+
+        // The remaining checks need the transaction's request.
         let Some(index) = self.ghost.of.get(&txn).copied() else {
             return;
         };
@@ -239,9 +250,8 @@ impl TxnRecorder<'_, '_> {
         has_voted_for || (node == txn.coordinator && only_reads())
     }
 
-    /// Records and checks a response. AC2: a client receives the decision. AC3: a commit needs all
-    /// votes. AC4: a transaction with only yes votes is not aborted, unless there was a timeout. A
-    /// crashed coordinator reports no abort, so AC4 needs no exception for it.
+    /// Records the response to the request `index`. Checks it against earlier responses and the
+    /// nodes' decisions (AC2), and against the votes (AC3 for a commit, AC4 for an abort).
     fn on_answered(&mut self, index: usize, outcome: &Outcome<Committed>) {
         let commit = match outcome {
             Outcome::Ok(_) => true,
@@ -256,10 +266,11 @@ impl TxnRecorder<'_, '_> {
 
         // After an abort, a client may send its request again, as a new transaction. So this
         // response is about the request's transactions that have no response yet.
-        let told = &self.ghost.told;
-        let contradicts = txns.iter().any(|txn| told.get(txn) == Some(&!commit));
-        txns.retain(|txn| !told.contains_key(txn));
-        if txns.is_empty() && contradicts {
+        // If there are none, this is a second response, which must equal the first.
+        let responses = &self.ghost.told;
+        let had_other_response = txns.iter().any(|txn| responses.get(txn) == Some(&!commit));
+        txns.retain(|txn| !responses.contains_key(txn));
+        if txns.is_empty() && had_other_response {
             let why = "a client receives a second, different answer".to_owned();
             return self.report("AC2", why);
         }
@@ -273,8 +284,10 @@ impl TxnRecorder<'_, '_> {
                 self.check_durable(*txn, txn.coordinator);
             }
         }
-        // True if the response has the text of an abort after a timeout.
-        let is_late = *outcome == Outcome::Never(Reason::Late.told());
+
+        // An abort gives its reason as text, and `Late` is a timeout. AC4 also excuses crashes, but
+        // a crashed coordinator reports no abort, so that needs no exception here.
+        let is_timeout = *outcome == Outcome::Never(Reason::Late.told());
         for txn in txns {
             let other = self.dissenters(txn, commit).next();
             if let Some(node) = other {
@@ -283,7 +296,7 @@ impl TxnRecorder<'_, '_> {
             }
             if commit {
                 self.check_votes(txn, index);
-            } else if !is_late
+            } else if !is_timeout
                 && !self.ghost.denied.contains(&txn)
                 && all.iter().all(|node| self.has_agreed(txn, *node))
             {
@@ -303,6 +316,7 @@ fn index_of_writes(writes: &Writes) -> Option<usize> {
     })
 }
 
+/// Returns whether the store on this disk holds all of these writes.
 fn is_written(durable: &Durable, writes: &Writes) -> bool {
     let mut writes = writes.iter();
     writes.all(|(key, value)| durable.store.get(*key) == Some(value))

@@ -7,9 +7,9 @@
 //! # The transactions
 //!
 //! The clients' transactions are fixed in advance, in a *plan*. They use two keys with lists, A and
-//! B (`KEYS`), and one key with a number, N. The transaction with index `i` appends `i + 1` to a
-//! list, so that its messages and writes can be traced back to it. Two settings select the
-//! transactions:
+//! B, and one key with a number, N. Each key belongs to one node. The transaction with index `i`
+//! appends `i + 1` to a list, so that its messages and writes can be traced back to it. Two
+//! settings select the transactions:
 //!
 //! | `kinds` | `skew` | transactions |
 //! |---|---|---|
@@ -78,9 +78,9 @@ settings! {
         "most operations in a transaction; 0 for the limit of a server";
 }
 
-/// The keys of transactions, on two nodes if there are two.
+/// The keys A and B. In a cluster of two or more nodes, they belong to different nodes.
 const KEYS: [Key; 2] = [1, 2];
-/// A key with a number, on a third node if there is one.
+/// The key N, which belongs to a third node if there is one.
 const NUMBER_KEY: Key = 3;
 
 // Values of the setting `KINDS`, as in the table at the top.
@@ -92,8 +92,8 @@ const SUBTRACTING_FIRST: u8 = 3;
 /// The first value of [`KINDS`] that selects a mix of reads and writes.
 const MIXED: u8 = 4;
 
-/// The mix whose first two transactions must abort: one writes a number to a list, and the other
-/// has a sum that overflows.
+/// The mix whose first two transactions must abort: one writes a number to a key that has a list,
+/// and the other has a sum that overflows.
 const DOOMED: u8 = 12;
 
 /// The number that a planned transaction appends, which identifies it.
@@ -122,6 +122,7 @@ fn add(amount: i64, at_least: Option<i64>) -> Operation {
     }
 }
 
+/// Returns whether the operation subtracts from N, and so may abort its transaction.
 fn may_fall_too_low(operation: &Operation) -> bool {
     matches!(operation, Operation::Add { amount: ..0, .. })
 }
@@ -140,10 +141,10 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
         key,
         value: txn_marker(index),
     };
-    let [one, other] = KEYS;
-    let number = [add(1, None), add(-1, Some(0)), add(2, Some(1))][below(3)].clone();
+    let [key_a, key_b] = KEYS;
+    let addition = [add(1, None), add(-1, Some(0)), add(2, Some(1))][below(3)].clone();
     // For each key, choose whether to read it, write it, do both, or leave it alone.
-    let mut parts = [append(one), append(other), number].map(|write| {
+    let mut parts = [append(key_a), append(key_b), addition].map(|write| {
         let read = read(write.key());
         match below(5) {
             0 => vec![],
@@ -153,6 +154,7 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
             _ => vec![write.clone(), read, write],
         }
     });
+    // Begin with any of the keys.
     parts.rotate_left(below(3));
     let mut operations = parts.concat();
     // Every transaction needs an append, which identifies it.
@@ -172,9 +174,10 @@ struct Participants {
 
 impl TwoPhaseSystem {
     /// Returns whether the properties about *beliefs* are checked by default. They compare what a
-    /// node assumes of another with the truth. A search ends at its first violation, and with a
-    /// seeded bug, a false belief would end it before the bug does the harm that it is known for.
-    /// So these properties are then checked only if `--property` names them.
+    /// node assumes of another with the truth. A seeded bug often causes a false belief first, and
+    /// only later the harm that it is known for. A search ends at its first violation, so it would
+    /// never show that harm. With a seeded bug, these properties are therefore checked only if
+    /// `--property` names them.
     fn checks_beliefs(&self) -> bool {
         self.bug.is_none()
     }
@@ -190,31 +193,33 @@ impl TwoPhaseSystem {
         }
         let value = txn_marker(index);
         let append = |key| Operation::Append { key, value };
-        let [one, other] = KEYS;
+        let [key_a, key_b] = KEYS;
         match (self.kinds(), index) {
-            (DOOMED, 0) => vec![append(one), Operation::Write { key: one, value }],
-            (DOOMED, 1) => vec![append(other), add(i64::MAX, None), add(i64::MAX, None)],
+            (DOOMED, 0) => vec![append(key_a), Operation::Write { key: key_a, value }],
+            (DOOMED, 1) => vec![append(key_b), add(i64::MAX, None), add(i64::MAX, None)],
             (mix @ MIXED.., _) => mixed_txn(mix, index),
             (first_kind @ UPGRADING_FIRST..=SUBTRACTING_FIRST, _) => {
-                // The kinds are numbered from 1, and these arms from 0.
-                match (usize::from(first_kind) - 1 + index) % 3 {
-                    0 => vec![read(one), append(one), append(one), read(one)],
-                    1 => vec![add(1, None), append(other), read(other), append(one)],
-                    _ => vec![append(one), add(-1, Some(0))],
+                // The number of the kind in the list at the top.
+                let kind = (usize::from(first_kind) - 1 + index) % 3 + 1;
+                match kind {
+                    1 => vec![read(key_a), append(key_a), append(key_a), read(key_a)],
+                    2 => vec![add(1, None), append(key_b), read(key_b), append(key_a)],
+                    _ => vec![append(key_a), add(-1, Some(0))],
                 }
             }
             (ONE_KIND, _) if self.bounds.setting(Self::settings(), SKEW.name) == 0 => {
-                vec![append(one), append(other)]
+                vec![append(key_a), append(key_b)]
             }
             (ONE_KIND, _) => match index % 2 {
-                0 => vec![read(one), append(other)],
-                _ => vec![read(other), append(one)],
+                0 => vec![read(key_a), append(key_b)],
+                _ => vec![read(key_b), append(key_a)],
             },
         }
     }
 
     /// Returns the participants of the planned transaction with this index.
     fn participants(&self, index: usize) -> Participants {
+        // All nodes agree on the owners of the keys, so any node's configuration will do.
         let config = self.config(NodeId(1));
         let operations = self.transaction(index);
         let owner = |operation: &Operation| config.owner(operation.key());
@@ -323,8 +328,8 @@ impl ModelSystem for TwoPhaseSystem {
         }
     }
 
-    /// Plans the writing transactions, each by a separate client, and then transactions that read
-    /// all keys.
+    /// Plans the writing transactions, and then transactions that read all keys. Each has a client
+    /// of its own, so that they may overlap.
     fn plan(&self) -> Vec<ClientOp<Vec<Operation>>> {
         let writes = usize::from(self.bounds.get(Limit::Operations));
         let reads = usize::from(self.bounds.get(Limit::Reads));
@@ -337,15 +342,16 @@ impl ModelSystem for TwoPhaseSystem {
                 false => read_all.clone(),
             },
             read: client >= writes,
-            // Each read begins only after the previous one has. All reads are equal, so other
-            // orders add nothing.
+            // The reads are invoked in order, and may still overlap. They are all equal, so other
+            // orders would add nothing.
             follows: (client > writes).then(|| client - 1),
         };
         (0..writes + reads).map(planned).collect()
     }
 
     /// Accepts a workload's random transaction for a simulation, if it has only reads and appends.
-    /// The appended numbers are replaced with the one that identifies the transaction.
+    /// The appended numbers are replaced with the one that identifies the transaction. The caller
+    /// offers the transactions in order, so `index` becomes the position in `adopted`.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Vec<Operation>> {
         let value = txn_marker(index);
         let marked = |operation| match operation {
@@ -368,13 +374,15 @@ impl ModelSystem for TwoPhaseSystem {
         false
     }
 
-    /// Returns whether a client begins the transaction again after an abort, as wait-die expects.
-    /// That is safe, because the first attempt cannot commit. But a transaction that subtracts is
-    /// not repeated: if its sum was below the limit, it would only abort again.
+    /// Returns whether a client begins the transaction again after an abort. The nodes prevent
+    /// deadlocks by wait-die, which aborts the younger of two transactions and expects it to try
+    /// again. That is safe, because the first attempt cannot commit. But a transaction that
+    /// subtracts is not repeated: if N would have fallen too low, it would only abort again.
     fn may_renew(&self, operations: &Vec<Operation>) -> bool {
         !operations.iter().any(may_fall_too_low)
     }
 
+    /// Returns the bound towards which the expiry of a timer counts.
     fn timer_limit(&self, _: Timer) -> Limit {
         Limit::Timers
     }

@@ -1,9 +1,12 @@
 //! The properties of two-phase commit, and the goals. AC1 to AC5 are the conditions of atomic
 //! commitment in Bernstein, Hadzilacos & Goodman 1987, §7.
 //!
-//! The *ghost* records past events, such as votes and responses to clients. `cluster.believed`
-//! returns a node's state machine at any time. `cluster.shown` returns it only while none of its
-//! outputs waits for the disk.
+//! The *ghost* (`ghost.rs`) records past events, such as votes and responses to clients. It also
+//! checks each `Property::observed` as those events happen, so this file only names them.
+//!
+//! `cluster.believed` returns a node's state machine at any time. `cluster.shown` hides it while
+//! some of its outputs wait for the disk. No other node has seen such a state, and a crash could
+//! undo it, so the invariants on locks skip it.
 //!
 //! A `Recovery` looks for a path without faults from each `from` state to a `to` state, within the
 //! bounds that `grant` returns. With `repairs`, stopped nodes restart first. `exists` says whether
@@ -148,14 +151,16 @@ pub(super) fn weaknesses() -> Vec<Property<TwoPhaseSystem>> {
     }]
 }
 
-/// Returns the budget of timeouts for a recovery. All participants of every transaction may have to
-/// repeat a question. The model's transactions use at most three keys, so there are at most three
-/// participants besides the coordinator. Small bounds still get four timeouts.
+/// Returns the bounds for a recovery. Each participant of each transaction may need a timeout to
+/// repeat a request that was lost, so the bounds allow that many timeouts, but at least four.
+///
+/// The model's transactions use at most three keys, so there are at most three participants besides
+/// the coordinator. A cluster of fewer than three nodes gets the budget of three nodes.
 fn retry_bounds(bounds: Bounds) -> Bounds {
     let [writes, reads] = [Limit::Operations, Limit::Reads].map(|limit| bounds.get(limit));
     let participants = bounds.nodes.clamp(3, 4) - 1;
-    let questions = writes.saturating_add(reads).saturating_mul(participants);
-    bounds.with(Limit::Timers, questions.max(4))
+    let repeated_requests = writes.saturating_add(reads).saturating_mul(participants);
+    bounds.with(Limit::Timers, repeated_requests.max(4))
 }
 
 pub(super) fn goals() -> Vec<Goal<TwoPhaseSystem>> {
@@ -237,6 +242,8 @@ fn all_forgotten(cluster: &TxnCluster) -> bool {
     })
 }
 
+/// Checks that an exclusive lock has one holder, and that each transaction holds the locks it
+/// needs.
 fn lock_safety(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
@@ -249,8 +256,9 @@ fn lock_safety(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> J
     }
     // Each transaction must hold the locks for its writes and, until it is prepared, for its reads.
     let holds = |txn: TxnId, key: &Key, mode: Mode| {
-        let held = locks.get(key).and_then(|holders| holders.get(&txn));
-        held.is_some_and(|held| *held >= mode)
+        let held_mode = locks.get(key).and_then(|holders| holders.get(&txn));
+        // An exclusive lock also serves as a shared one.
+        held_mode.is_some_and(|held_mode| *held_mode >= mode)
     };
     for (txn, part) in machine.participations() {
         let (written, read) = match part {
@@ -276,9 +284,9 @@ fn owned_locks(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgem
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
     };
-    let held = machine.locks().into_values().flat_map(BTreeMap::into_keys);
-    let mut all = held.chain(machine.waits_for().map(|(waiting, _)| waiting));
-    match all.find(|txn| !machine.participations().contains_key(txn)) {
+    let holders = machine.locks().into_values().flat_map(BTreeMap::into_keys);
+    let mut holding_or_waiting = holders.chain(machine.waits_for().map(|(waiting, _)| waiting));
+    match holding_or_waiting.find(|txn| !machine.participations().contains_key(txn)) {
         None => Ok(()),
         Some(txn) => Err(format!("{node} holds locks for {txn} without taking part")),
     }
@@ -294,14 +302,15 @@ fn yes_is_durable(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Jud
     }
 }
 
+/// Returns the keys of this node that a transaction reads.
 fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: NodeId) -> Vec<Key> {
-    // `of` maps a transaction to the client's operation that it executes.
-    let Some(operation) = cluster.ghost().of.get(&txn) else {
+    // `of` maps a transaction to the client's request, which is a list of reads and writes.
+    let Some(request) = cluster.ghost().of.get(&txn) else {
         return Vec::new();
     };
-    let operations = system.transaction(*operation);
-    let reads = operations.iter().filter(|operation| operation.is_read());
-    let keys = reads.map(|operation| operation.key());
+    let accesses = system.transaction(*request);
+    let reads = accesses.iter().filter(|access| access.is_read());
+    let keys = reads.map(|read| read.key());
     let config = system.config(node);
     keys.filter(|key| config.owner(*key) == node).collect()
 }
@@ -311,13 +320,13 @@ fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: No
 fn deadlock_freedom(_: &TwoPhaseSystem, cluster: &TxnCluster) -> Judgement {
     let mut waits: BTreeMap<TxnId, BTreeSet<TxnId>> = BTreeMap::new();
     let shown = cluster.running().filter_map(|node| cluster.shown(node));
-    for (waiting, held) in shown.flat_map(TwoPhase::waits_for) {
-        waits.entry(waiting).or_default().insert(held);
+    for (waiting, blocker) in shown.flat_map(TwoPhase::waits_for) {
+        waits.entry(waiting).or_default().insert(blocker);
     }
     loop {
         let waiting: BTreeSet<TxnId> = waits.keys().copied().collect();
         let before = waits.len();
-        waits.retain(|_, held| !held.is_disjoint(&waiting));
+        waits.retain(|_, blockers| !blockers.is_disjoint(&waiting));
         if waits.is_empty() {
             return Ok(());
         }

@@ -6,8 +6,17 @@
 //! model checker calls `observe` for each event of a node, which updates the ghost, and checks
 //! those properties.
 //!
-//! A node's *history* is its log. Its *base* is the last transaction that a compaction has deleted.
-//! The type parameter `A: Scope` says whether all of Zab is checked, or only its elections.
+//! | event | recorded | checked |
+//! |---|---|---|
+//! | a leader is established | `primaries` | Leadership, Leader Log Completeness |
+//! | a leader proposes | `broadcast` | Integrity |
+//! | a node delivers | `delivered` | Agreement, Integrity, the orders, later leaders' histories |
+//! | a node's data changes | | Prefix Consistency, Snapshot Integrity |
+//! | a client gets a response | | Session Order, Local Reads |
+//!
+//! The paper calls a leader a *primary*, and says *broadcast* for propose. A node's *history* is
+//! its log. Its *base* is the last transaction that a compaction has deleted. The type parameter
+//! `A: Scope` says whether all of Zab is checked, or only its elections.
 
 use std::ops::Bound::{Excluded, Included};
 use std::ptr;
@@ -22,6 +31,7 @@ use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::register::KEY;
 use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
 
+/// The leaders, proposals, deliveries and votes on the path to a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
     /// The established leader of each epoch.
@@ -30,13 +40,14 @@ pub struct Ghost {
     pub broadcast: Map<Zxid, Call>,
     /// The transactions that some node has delivered.
     pub delivered: Map<Zxid, Call>,
-    /// The last transaction that is missing from `delivered`, or zero if none is.
+    /// The latest delivery that the ghost has missed, or zero if `delivered` is complete.
     ///
     /// The ghost reads deliveries from the nodes' histories. A node can deliver a transaction and
     /// compact it away before the ghost has looked. The ghost then cannot compute the expected
     /// data, so it stops checking stores, snapshots and the values of reads.
     pub unseen: Zxid,
-    /// The votes that were sent, each with its election round and its voter.
+    /// The votes that were sent, each with its election round and its voter. A property checks that
+    /// a node counts only such votes.
     pub(super) cast: Set<(u64, NodeId, Vote)>,
 }
 
@@ -226,10 +237,11 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         if base > self.last_delivered() {
             self.record_compacted(node, before, base);
         }
-        // In the common case, the ghost already has exactly these deliveries.
+        // In the common case, the ghost already has exactly these deliveries. If their counters
+        // have no gap either, none of the checks below can fail.
         let range = (Excluded(base), Included(committed.max(base)));
-        let known = self.ghost.delivered.range(range);
-        if known.eq(delivered_here.iter().map(|txn| (&txn.zxid, &txn.call)))
+        let recorded = self.ghost.delivered.range(range);
+        if recorded.eq(delivered_here.iter().map(|txn| (&txn.zxid, &txn.call)))
             && has_no_gap(base, delivered_here)
         {
             return;
@@ -285,6 +297,10 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         }
     }
 
+    fn has_missed_delivery(&self) -> bool {
+        self.ghost.unseen > Zxid::default()
+    }
+
     /// The last transaction that any node has delivered, even if the ghost has missed its content.
     fn last_delivered(&self) -> Zxid {
         let last = self.ghost.delivered.last_key_value();
@@ -306,7 +322,8 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             None => {}
         }
         let last = self.last_delivered();
-        // A first delivery must not fall into a gap that other nodes have already passed.
+        // No node has delivered `zxid` before. So a node that has delivered a later transaction has
+        // skipped it. Up to `unseen`, however, the ghost may only have missed the delivery.
         if zxid < last && zxid > self.ghost.unseen {
             let why = format!("{node} delivered {zxid}, but others {last} without it");
             self.report("Agreement", why.clone());
@@ -347,7 +364,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     /// result of the common prefix of deliveries.
     fn check_store(&mut self, node: NodeId, before: Option<&Zab>, after: &Zab) {
         // The expected store cannot be computed if a delivery is unknown.
-        if self.ghost.unseen > Zxid::default() {
+        if self.has_missed_delivery() {
             return;
         }
         let committed = after.committed();
@@ -363,10 +380,11 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
 
         // `head` is the last transaction of the snapshot, and zero if the node has none.
         let Snapshot { head, parts } = after.snapshot();
-        let is_new = before.is_none_or(|before| !has_same_snapshot(before, after));
-        let wrong = if *head == Zxid::default() {
+        if *head == Zxid::default() {
             return;
-        } else if after.history().base() > *head {
+        }
+        let is_new = before.is_none_or(|before| !has_same_snapshot(before, after));
+        let wrong = if after.history().base() > *head {
             "its history begins later"
         } else if *head > committed {
             "it has delivered less"
@@ -398,7 +416,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         };
         // The value cannot be computed if the ghost has missed a delivery, or if the responding
         // node is ahead of the recorded deliveries.
-        if self.ghost.unseen > Zxid::default() || *zxid > self.last_delivered() {
+        if self.has_missed_delivery() || *zxid > self.last_delivered() {
             return;
         }
         let expected = self.expected_store(*zxid).read(KEY);
@@ -414,9 +432,9 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         self.advance(self.system.first_store.clone(), Zxid::default(), last)
     }
 
-    /// Applies the deliveries after `known`, up to `last`.
-    fn advance(&self, mut store: Store, known: Zxid, last: Zxid) -> Store {
-        let range = (Excluded(known), Included(last));
+    /// Takes the store as of `applied`, and applies the later deliveries up to `last`.
+    fn advance(&self, mut store: Store, applied: Zxid, last: Zxid) -> Store {
+        let range = (Excluded(applied), Included(last));
         for (zxid, call) in self.ghost.delivered.range(range) {
             store.call(call, zxid.number(), self.system.config.sessions_max);
         }

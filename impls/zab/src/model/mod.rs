@@ -17,7 +17,7 @@
 //! | `zab-election`, as it is created | `ZabModel<Elections>` | false | only elections |
 //! | `zab-election`, as it is searched | `ZabModel<Whole>` | true | only elections |
 //!
-//! `A::PART_OF` is `Some("zab")` for `Elections`, and `None` for `Whole`.
+//! `IS_WHOLE` tells the two types apart, and `checks_only_elections` the two systems.
 //!
 //! # Searches
 //!
@@ -25,6 +25,9 @@
 //! adding *features*, which are settings or kinds of events, to minimal searches (`bases`). Each
 //! state of a search includes the *ghost*: a record of past events, such as proposals and
 //! deliveries.
+//!
+//! Most methods of `ModelSystem` pass their work on to a child module, or to `register`, which has
+//! the parts that all models of a replicated register share.
 
 mod beliefs;
 mod card;
@@ -131,13 +134,16 @@ settings! {
 }
 
 impl<A: Scope> ZabModel<A> {
+    /// True for the scope `Whole`. Only `Elections` is a part of another system.
+    const IS_WHOLE: bool = A::PART_OF.is_none();
+
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
     }
 
     /// Returns whether this is a model of `zab-election`, converted or not.
     fn checks_only_elections(&self) -> bool {
-        self.is_converted || A::PART_OF.is_some()
+        self.is_converted || !Self::IS_WHOLE
     }
 
     /// Returns whether the properties about *beliefs* are checked by default. They compare what a
@@ -152,6 +158,7 @@ impl<A: Scope> ZabModel<A> {
     /// may never recover either. Showing that takes far longer than showing the loss, so with a
     /// safety bug, liveness is checked only on request.
     fn checks_liveness(&self) -> bool {
+        // `Wrong` is the enum of seeded bugs. Each bug names the property that it violates.
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
         let chosen = A::BUGS.iter().find(is_chosen);
@@ -181,7 +188,9 @@ impl<A: Scope> ZabModel<A> {
     }
 
     /// Returns the latest zxid that the client of the operation `index` claims to have seen. The
-    /// first local read claims nothing, and all later ones claim the first transaction.
+    /// first local read claims nothing, and all later ones claim the first transaction, as if
+    /// their client had seen it at another node. That tests Session Order: a node that lacks this
+    /// transaction must not answer from its older data.
     fn seen_before(&self, index: usize) -> Zxid {
         // The plan lists the writes first, so this is the index of the first read.
         let first = usize::from(self.bounds.get(Limit::Operations));
@@ -248,18 +257,18 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
     /// The number of states that all generated searches together may use. For `zab`, it is enough
-    /// to combine every pair of features; the last pair is a write with a snapshot in chunks. The
+    /// to search every pair of features, up to the last one: a write with a snapshot in chunks. The
     /// elections keep the checker's default.
-    const GENERATED_STATES: Option<u64> = match A::PART_OF {
-        None => Some(5_000_000),
-        Some(_) => None,
+    const GENERATED_STATES: Option<u64> = match Self::IS_WHOLE {
+        true => Some(5_000_000),
+        false => None,
     };
     const UNSEARCHED: Option<&'static str> = Some(
         "reads of a second key, retries after the end of a session, most pairs with settle-late, most \
          links that break during a disk write",
     );
     /// For the whole system, every hundredth simulation has about 200 operations.
-    const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
+    const HAS_LONG_SEEDS: bool = Self::IS_WHOLE;
 
     fn default_bounds() -> Bounds {
         A::default_bounds()
@@ -274,9 +283,9 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn bases() -> Vec<Profile> {
-        match A::PART_OF {
-            None => features::bases(),
-            Some(_) => features::election_bases(),
+        match Self::IS_WHOLE {
+            true => features::bases(),
+            false => features::election_bases(),
         }
     }
 
@@ -285,9 +294,9 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn features() -> Vec<Feature> {
-        match A::PART_OF {
-            None => features::features(),
-            Some(_) => features::election_features(),
+        match Self::IS_WHOLE {
+            true => features::features(),
+            false => features::election_features(),
         }
     }
 
@@ -320,8 +329,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        // Nothing Is Left Behind, from every state. A search normally does without it, because it
-        // checks the stronger property Whoever Is Healed Catches Up.
+        // This is the property "Nothing Is Left Behind", for every state. A search normally does
+        // without it, because it checks the stronger property "Whoever Is Healed Catches Up".
         let mut all = vec![Property::left_behind(
             |_, _| true,
             liveness::election_bounds,
@@ -600,6 +609,7 @@ fn latest_round<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> u64 {
     rounds.map(|zab| zab.election().round()).max().unwrap_or(0)
 }
 
+/// Returns the clients' operations. With the setting `cas`, every second write is a cas.
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     match bounds.setting(SETTINGS, CAS.name) {
         0 => register::plan_of_writes(bounds),
