@@ -1,4 +1,12 @@
-//! The named patterns by which a history can be wrong.
+//! The names that a report gives to a violation in a history, such as "A stale read" or "A write
+//! skew". A name begins the report's sentence about the violation, and summaries count by it.
+//!
+//! The module `diagnosis` chooses the `Anomaly`, in one of two ways:
+//!
+//! - Many checkers name the anomaly in their counterexample. `Anomaly::named` translates that name.
+//! - Others only find that no order exists, or find a cycle. The diagnosis then works out from the
+//!   operations what went wrong. Variants that arise only in this way, such as `LostLock` and
+//!   `WriteSkew`, are missing from `named`.
 
 use std::fmt;
 
@@ -22,6 +30,7 @@ pub enum Anomaly {
     AppliedTwice,
     FailedWrite,
     WrongCas,
+    /// A read returned a value before any write of it had begun.
     FutureValue,
     UnwrittenValue,
     UnaddedValue,
@@ -36,7 +45,9 @@ pub enum Anomaly {
     GarbageRead,
     DuplicateElement,
     IncompatibleOrders,
+    /// A read contradicts earlier operations of its own transaction.
     Internal,
+    /// A read returned a value that its own transaction writes only later.
     FutureRead,
     DirtyWrite,
     AbortedRead,
@@ -88,6 +99,7 @@ impl Anomaly {
     /// Returns the anomaly that has this name in a checker's counterexample.
     pub fn named(name: &str) -> Option<Anomaly> {
         Some(match name {
+            // A read of a bank's accounts missed a transfer that had completed before it began.
             "missing-transfer" => Anomaly::StaleRead,
             "doubled" => Anomaly::DoubleDelivery,
             "missing-element" => Anomaly::MissingElement,

@@ -9,6 +9,9 @@
 //! log `is back`    2      1      –
 //! log `is up`      9      –      –
 //! ```
+//!
+//! Here, the log line `is back` came twice, and a kill was injected at it once. The other three
+//! pairs are untried.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -42,8 +45,8 @@ pub struct MomentSummary {
     pub file: PathBuf,
     /// The time of all soaks that the file has learnt from.
     pub seconds: f64,
-    /// The number of all moments that were seen. This includes some that no fault can target, and
-    /// that `rows` therefore lacks.
+    /// The number of distinct moments that were seen. This includes some that no fault can target,
+    /// and that `rows` therefore lacks.
     pub seen: usize,
     /// The kinds of fault that the soaks could inject at a moment. Each has a column.
     pub faults: Vec<FaultKind>,
@@ -64,7 +67,7 @@ pub struct MomentRow {
     pub after: String,
     /// The number of times that the moment came.
     pub count: u64,
-    /// For each kind of fault, the number of times that it came at the moment.
+    /// For each kind of fault, the number of times that it was injected at the moment.
     pub tries: Vec<u64>,
 }
 
@@ -181,8 +184,9 @@ impl MomentSummary {
 /// come again.
 fn targetable_moments(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
     let mut leads: BTreeMap<&Moment, &MomentLead> = BTreeMap::new();
-    // Each situation has one lead, and lists the moments that followed it. The same moment may
-    // follow many leads. Take the lead after which it was first seen, which `is_own` marks.
+    // The memory has a *situation* for each lead, whose `targets` are the moments that followed it.
+    // The same moment may follow many leads. Take the lead after which it was first seen, which
+    // `is_own` marks.
     for situation in &memory.situations {
         for target in situation.targets.iter().filter(|it| it.is_own) {
             leads.entry(&target.moment).or_insert(&situation.lead);
@@ -191,7 +195,8 @@ fn targetable_moments(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)
 
     let records = memory.moments().iter().filter(|it| it.can_be_aimed_at());
     let mut records = Vec::from_iter(records.filter_map(|it| Some((it, *leads.get(&it.moment)?))));
-    // A moment is rare if few different faults and runs led to it, which `occasions` counts.
+    // File operations come first, and then the rarest. A moment is rare if few different faults and
+    // runs led to it, which `occasions` counts.
     records.sort_by_key(|(it, _)| (!it.moment.is_on_file(), it.occasions, it.count));
     records
 }

@@ -1,8 +1,15 @@
-//! The report of a run on one screen: the chart, the checkers, what was tested, and the verdict
-//! with the path of the HTML report.
+//! The report that a run prints at its end, which should fit on one screen. Its parts are:
 //!
-//! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
-//! are cut only on a terminal, and never from advice.
+//! 1. blocks with blank lines between them: a chart of the run, a line for each checker, and the
+//!    evidence of a violation;
+//! 2. the line `tested:`;
+//! 3. warnings, such as that a scenario was not tried;
+//! 4. the line `verdict:`;
+//! 5. the next steps, such as the path of the HTML report.
+//!
+//! Only the report of a valid run is shortened to fit (`RunScreen::fit`). Any other shows its
+//! evidence and its reasons in full. A warning often has a *finding*, and *advice* on what to do
+//! about it. Only findings are cut, and only on a terminal.
 
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, Detail, SUMMARY_HEIGHT, Screen, wrap_beside};
@@ -26,7 +33,7 @@ struct RunScreen {
 
 struct WrappedWarning {
     lines: Vec<String>,
-    /// The lines for a full terminal, if cutting saves any.
+    /// The lines to show if the report is too long. `None` if cutting saves no line.
     shortened: Option<Vec<String>>,
 }
 
@@ -51,6 +58,8 @@ impl RunScreen {
         blocks.push(checker_lines(report, width));
         blocks.extend(run_text::figure_tables(report).map(|table| split_lines(&table)));
         blocks.extend(run_text::evidence(report, Detail::Summary).map(|shown| split_lines(&shown)));
+        // The *circumstances* are the faults and log lines around a violation. `room` limits how
+        // many are shown.
         let room = if report.services.is_empty() {
             Room::FOR_NODES
         } else {
@@ -64,7 +73,8 @@ impl RunScreen {
 
         let sentence = run_text::verdict_with_reason(report);
         let mut verdict = wrap_beside("verdict: ", &sentence, width);
-        // `label_in` adds the host to the names of nodes, as in `n1 (db1)`.
+        // Name the round in which the run failed. `label_in` adds the host to the names of nodes,
+        // as in `n1 (db1)`.
         if let Some(failed) = &report.failed_in {
             verdict.extend(wrap_beside(
                 "in:      ",
@@ -104,9 +114,11 @@ impl RunScreen {
         lines
     }
 
-    /// Shortens warnings on a terminal, and then removes blank lines, until the report fits. No
-    /// warning is left out, even if the report stays too long: the verdict would look better than it
-    /// is.
+    /// Returns the lines, shortened until they fit the screen. On a terminal, warnings are cut one
+    /// by one, from the last. If that is not enough, all blank lines are removed.
+    ///
+    /// No warning is left out, even if the report stays too long, since the verdict would then look
+    /// better than it is.
     fn fit(mut self, is_terminal: bool) -> Vec<String> {
         for index in (0..self.warnings.len()).rev() {
             if is_terminal
@@ -133,7 +145,8 @@ impl WrappedWarning {
     }
 }
 
-/// Returns the first line of the finding, with all of the advice below it.
+/// Returns the first line of the finding, with all of the advice below it. `None` for a text that
+/// is not divided into these parts, since a cut could remove its advice.
 fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
     let NoteText::Parts { finding, advice } = &warning.text else {
         return None;
@@ -149,7 +162,7 @@ fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
 }
 
 /// Returns the line with the server's version. Several versions may be installed, and the verdict
-/// is about one.
+/// is about one. A built-in system gets no such line, since its version is Tribunal's own.
 fn server_line(report: &RunReport, width: usize) -> Option<String> {
     let version = report
         .program
@@ -179,6 +192,7 @@ fn cut_to_one_line(lines: &mut Vec<String>, width: usize) {
     *lines = vec![format!("{kept}…")];
 }
 
+/// Returns a table with a row for each checker: its name, its verdict, and what it has checked.
 fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
     let widest = |cell: fn(&Check) -> &str| {
         let lengths = report.checks.iter().map(|check| cell(check).len());

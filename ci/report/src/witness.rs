@@ -15,7 +15,9 @@ use tribunal_terminal::output::joined;
 
 use super::saved::or_default;
 
-/// The fields of a counterexample. Each checker writes only some of them.
+/// The fields of a counterexample. Each checker writes only some of them. With
+/// `or_default`, a field that has an unexpected shape counts as missing, and the others are still
+/// read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct WitnessFields {

@@ -69,8 +69,9 @@ pub struct Miss<'r, 'a> {
     pub sightings: Vec<Read<'a>>,
 }
 
-/// The ways in which the store has misbehaved on any key. They affect the diagnosis of every miss:
-/// if replicas lag on one key, for example, then lag may also explain a miss on another.
+/// The ways in which the store has misbehaved on any key, its *habits*. They affect the diagnosis
+/// of every miss: if replicas lag on one key, for example, then lag may also explain a miss on
+/// another.
 pub struct Habits {
     /// True if a missed write has come back, which shows that replicas lag.
     has_shown_lag: bool,
@@ -326,8 +327,9 @@ impl<'a> Miss<'_, 'a> {
         let lacking_nodes =
             BTreeSet::from_iter(late_reads.filter_map(|it| scene.node_of(it.operation)));
 
-        // With shards, the leaders of other shards never respond for this key. So one node is
-        // enough, if the last read came that long after the last write to any key.
+        // With shards, the leaders of other shards never respond for this key, so the test of all
+        // nodes below could never hold. One node is then enough, under a stricter condition: the
+        // last read must also come a second after the last write to any key.
         let last_read_follows_all_writes = reads
             .last()
             .is_some_and(|it| scene.has_rested(it.operation, scene.last_write));
@@ -384,7 +386,8 @@ impl<'a> Miss<'_, 'a> {
             .iter()
             .any(|it| self.node_saw_write_before(scene, it));
 
-        // Each of these signs is unlikely for replicas that only lag, and two of them rule lag out.
+        // Each of these signs is unlikely for replicas that only lag. Two of them are taken to rule
+        // lag out.
         let signs = [
             all_nodes_missed_it && last_reads.len() > 1,
             a_node_forgot_it,
