@@ -1,10 +1,20 @@
-//! The faults and the log lines around a violation, as data and for the terminal.
+//! The faults and log lines that may explain a violation. They are saved in `verdict.json`, and
+//! printed below the verdict of a failed run:
 //!
-//! A fault ranks higher the closer it came to the operations of the counterexample. Crashes and
-//! lost responses rank above faults that were only close.
+//! ```text
+//! 1 fault from 11.20 s until the violation at 14.05 s:
+//!   11.20 s  <a description of the fault> (<its length>)
+//! the rarest log lines from those seconds:
+//!   13.90 s  n2 +1  became leader (2 times)
+//! ```
 //!
-//! A read that a user's model marks `@eventually` need only be right in the end. If such reads
-//! failed, faults are ranked by their distance from the changes of those keys instead.
+//! This file only holds and prints them. `trail.rs` has already ranked the faults: the closer to
+//! the operations of the counterexample, the higher, with crashes and lost responses above faults
+//! that were only close. `rare_lines.rs` has ranked the log lines, mostly by their rarity.
+//!
+//! A read that a user's model marks `@eventually` need only be right in the end, so its cause may
+//! lie long before it. If such reads failed, the faults are ranked by their distance from the
+//! changes of the *failing keys*, the keys whose reads were wrong.
 
 use std::ops::Range;
 
@@ -25,14 +35,17 @@ const NODE_WIDTH_MAX: usize = 24;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Circumstances {
-    /// The span from the first operation of the counterexample until the violation.
+    /// The start of the *span* in which causes were looked for: the first operation of the
+    /// counterexample or, with `changes`, the first change of the key.
     pub from_ms: LogTime,
+    /// The end of the span, which is the time of the violation.
     pub until_ms: LogTime,
-    /// Set if the wrong read depends on work in the background, such as the update of a cache. The
-    /// span then begins with the changes of its key.
+    /// Set if the wrong read is an `@eventually` read. Such a read depends on work in the
+    /// background, such as the update of a cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangedKey>,
-    /// The *close times*: the start and end of each operation, and of the likeliest fault.
+    /// The intervals whose log lines matter most, each as `[from, until]`: those of the
+    /// counterexample's operations, and of the likeliest fault. A line within one is *close*.
     pub close_times: Vec<[LogTime; 2]>,
     /// The nearby faults, the likeliest cause first.
     pub faults: Vec<NearbyFault>,
@@ -43,21 +56,25 @@ pub struct Circumstances {
     pub partial_logs: Vec<String>,
 }
 
+/// The key of a wrong `@eventually` read, and the time in which clients changed it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ChangedKey {
+    /// `None` if the object has no keys.
     pub key: Option<Value>,
     pub from_ms: LogTime,
     pub until_ms: LogTime,
-    /// The number of all failing keys.
+    /// The number of failing keys in the run, including this one.
     pub failing_keys: usize,
 }
 
+/// A fault that may have caused the violation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NearbyFault {
     /// The fault's `id` among the faults of the run.
     pub id: Option<u64>,
+    /// The fault in words.
     pub says: String,
     pub from_ms: LogTime,
     /// The time of the heal, or `None` if the fault was never healed.
@@ -67,7 +84,8 @@ pub struct NearbyFault {
     pub failing_keys: Option<usize>,
 }
 
-/// A kind of log line, represented by its first line.
+/// A kind of log line: lines that differ only in their data, such as numbers. The first close line
+/// represents its kind. A kind without close lines is represented by its first line in the span.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RareLine {
@@ -75,9 +93,11 @@ pub struct RareLine {
     /// The nodes that wrote such lines, beginning with the one that wrote this line.
     pub nodes: Vec<String>,
     pub text: String,
-    /// The number of such lines in the close times if there are any, or else in the whole time.
+    /// The number of close lines of this kind if `is_close`, and otherwise of lines in the span.
     pub count: u64,
+    /// The number of lines of this kind in the whole run. The fewer, the rarer the kind is.
     pub count_in_run: u64,
+    /// True if some line of this kind is close.
     pub is_close: bool,
 }
 
@@ -123,7 +143,8 @@ impl Circumstances {
             _ => ", the likeliest cause first",
         };
         let Some(changes) = &self.changes else {
-            // The list may begin with a fault that had just been healed.
+            // A listed fault may have been healed just before the span. Begin the stated time at
+            // that heal, so that it touches every listed fault.
             let heals = self.faults.iter().filter_map(|fault| fault.until_ms);
             let from = seconds(heals.fold(self.from_ms, LogTime::min));
             return format!("{faults} from {from} until the violation at {until}{order}");
@@ -162,6 +183,7 @@ impl Circumstances {
         lines
     }
 
+    /// Returns a fault's row: its description, its length, and the failing keys that it explains.
     fn describe(&self, fault: &NearbyFault) -> String {
         let mut text = fault.says.clone();
         if let Some(until) = fault.until_ms {
@@ -169,9 +191,9 @@ impl Circumstances {
             text += &format!(" ({lasted})");
         }
 
-        let all = self.changes.as_ref().map_or(0, |it| it.failing_keys);
-        if let Some(keys @ 1..) = fault.failing_keys.filter(|_| all > 1) {
-            text += &format!("; {keys} of {all} failing keys changed then");
+        let failing_in_run = self.changes.as_ref().map_or(0, |it| it.failing_keys);
+        if let Some(keys @ 1..) = fault.failing_keys.filter(|_| failing_in_run > 1) {
+            text += &format!("; {keys} of {failing_in_run} failing keys changed then");
         }
         text
     }
@@ -200,8 +222,11 @@ impl Circumstances {
                 1 => String::new(),
                 count => format!(" ({count} times)"),
             };
-            let room = width.saturating_sub(label.chars().count() + repeats.len());
-            rows.push(format!("{label}{}{repeats}", cut(&plain(&line.text), room)));
+            let text_width = width.saturating_sub(label.chars().count() + repeats.len());
+            rows.push(format!(
+                "{label}{}{repeats}",
+                cut(&plain(&line.text), text_width)
+            ));
         }
         rows
     }
@@ -233,7 +258,8 @@ pub fn cut(text: &str, width: usize) -> String {
     kept.chain(['…']).collect()
 }
 
-/// Cuts the middle out of a name, since the nodes of a service, and its edges, differ at the end.
+/// Shortens a name by cutting out its middle. The end must stay, because names such as `app-1` and
+/// `app-2`, or `app->db` and `app->cache`, differ only there.
 pub fn cut_name(name: &str, width: usize) -> String {
     let length = name.chars().count();
     if length <= width {

@@ -1,8 +1,13 @@
 //! Describes what is wrong with a history, wherever it is reported: each kind of anomaly with one
 //! example, the worst first.
 //!
-//! A kind of anomaly is named only if the history proves it: a counterexample shows that no order
-//! exists, but not which operation is wrong.
+//! The checker's counterexample, its `Proof`, shows that no order exists, but not which operation
+//! is wrong. So a kind of anomaly is named only if the history proves it. `diagnose` has two
+//! routes:
+//!
+//! 1. For registers, it classifies each wrong read of the failing keys, such as a stale read or a
+//!    lost write (`classify_keys`). Each kind of these *findings* gets an example.
+//! 2. Without findings, it builds a single sentence from the checker's proof (`to_sentence`).
 //!
 //! | module | holds |
 //! |---|---|
@@ -106,28 +111,28 @@ pub struct Diagnosis {
 /// Diagnoses a history. Returns `None` unless the checker has refuted it.
 pub fn diagnose(
     history: &History,
-    judged: &CheckerReport,
+    report: &CheckerReport,
     context: Context<'_>,
 ) -> Option<Diagnosis> {
-    let proof = judged.proof()?;
+    let proof = report.proof()?;
     let scene = Scene::new(history, context);
     // An excerpt of a long history may lack some of the failing keys.
-    let mut failing_keys = judged.broken.clone();
+    let mut failing_keys = report.broken.clone();
     failing_keys.retain(|key| scene.examines_key(key));
 
-    let mut diagnosis = describe(&scene, proof, &failing_keys);
+    let mut diagnosis = diagnose_scene(&scene, proof, &failing_keys);
     if let Some(last) = diagnosis.anomalies.examples.last_mut() {
         last.remarks.extend(context.scope.and_then(Scope::remark));
     }
     Some(diagnosis)
 }
 
-fn describe(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diagnosis {
+fn diagnose_scene(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diagnosis {
     let findings = classify_keys(scene, proof, failing_keys);
     let Some(mut diagnosis) = examples::of_findings(scene, &findings) else {
         // No read of a register was classified, so build on the checker's own proof.
-        let first = explain(scene, proof, &findings, failing_keys);
-        let mut diagnosis = examples::of_proof(scene, proof, first, failing_keys);
+        let headline = to_sentence(scene, proof, &findings, failing_keys);
+        let mut diagnosis = examples::of_proof(scene, proof, headline, failing_keys);
         lists::add_to(&mut diagnosis, scene);
         jobs::add_to(&mut diagnosis, scene, proof);
         return diagnosis;
@@ -151,7 +156,7 @@ pub fn explain_proof(
         },
     );
     let findings = classify_keys(&scene, proof, failing_keys);
-    explain(&scene, proof, &findings, failing_keys)
+    to_sentence(&scene, proof, &findings, failing_keys)
 }
 
 /// Classifies the wrong reads of the failing keys. Only registers have such findings.
@@ -169,7 +174,13 @@ fn classify_keys<'a>(
     }
 }
 
-fn explain(
+/// Returns the anomaly that a proof shows, with a sentence about it. Takes the first that applies:
+///
+/// 1. A proof that lists contradicting operations, as for transactions, names its own anomaly.
+/// 2. The operation at which the search for an order got stuck is among the `findings`.
+/// 3. The rules for this kind of object name an anomaly.
+/// 4. The sentence is the checker's own explanation, and says only that no order exists.
+fn to_sentence(
     scene: &Scene<'_>,
     proof: Proof<'_>,
     findings: &[Finding<'_>],
@@ -194,16 +205,16 @@ fn explain(
     }
 
     // The specification has a model if the user wrote one. Built-in objects have none.
-    let certain = match witness.spec.model() {
+    let named_anomaly = match witness.spec.model() {
         Some(_) => wrong_answer::explain(scene.history, witness, failing_keys),
         None if witness.spec.name() == etcd_robustness::WORKLOAD => objects::explain_etcd(witness),
         // An excerpt that has only a part of the key's operations proves no particular anomaly.
         None if scene.scope.is_some_and(Scope::is_key_cut) => None,
         None => objects::explain_order(scene, witness),
     };
-    certain.unwrap_or_else(|| {
-        let (first, rest) = explanation.split_at(1);
-        let sentence = format!("{}{rest}.", first.to_uppercase());
+    named_anomaly.unwrap_or_else(|| {
+        let (first_letter, rest) = explanation.split_at(1);
+        let sentence = format!("{}{rest}.", first_letter.to_uppercase());
         with_sentence(Anomaly::NoOrder(None), sentence)
     })
 }

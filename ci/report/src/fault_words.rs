@@ -1,4 +1,11 @@
-//! A fault in words: `worker was killed`, or `db's responses to app-1 were lost`.
+//! Describes a fault in words for a report: `worker was killed`, or
+//! `db's responses to app-1 were lost`.
+//!
+//! A fault comes from one of two sources: the `FaultReport` of a run, or the nemesis events of a
+//! history, which another tool may have written. Both are first reduced to a `FaultOutline`.
+//!
+//! Tribunal's own faults have *evidence*: a map of named *facts* about their effect, such as the
+//! data that a power loss took. Several parts of the outline come from there.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +14,21 @@ use tribunal_histories::faults::FaultSpan;
 use tribunal_nemesis::report::{MOMENT, ROLLING};
 use tribunal_nemesis::{Cut, FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
-/// The name under which the evidence of a fault on an edge lists the links on which it had an
-/// effect. An *edge* is all connections from one service to another, and a *link* those between two
-/// of their nodes.
+/// The fact that lists the links on which a fault had an effect. A fault is aimed at an *edge*, all
+/// connections from one service to another, such as `app->db`. A *link* is those between two nodes,
+/// such as `app-1->db`. The links are more exact, so they replace the targets if there are any.
 const LINKS: &str = "links";
 
-/// The most losses that a fault names. It gets one line of a counterexample, and its evidence lists
-/// more.
+/// The most pieces of lost data that a description names, because it must fit one line. The
+/// evidence lists more.
 const LOSSES_NAMED: usize = 2;
 
 /// The parts of a fault that its description needs.
 #[derive(Clone)]
 pub struct FaultOutline {
+    /// The kind of fault. It is a text, because other tools have kinds that Tribunal lacks.
     name: String,
+    /// The shape of a partition.
     shape: Option<Shape>,
     /// Nodes, or edges such as `app-1->db`.
     targets: Vec<String>,
@@ -56,12 +65,13 @@ impl FaultOutline {
     /// and ended it.
     pub fn of_span(fault: &FaultSpan<'_>) -> FaultOutline {
         let shape = fault.first.field("shape");
-        // The words are the shape, if there is one, followed by the targets.
+        // `words` has the shape, if there is one, followed by the targets: `bridge n1`.
         let words = fault.words.iter().skip(usize::from(shape.is_some()));
         let mut targets: Vec<String> = words.map(|word| word.to_text()).collect();
-        // Only Tribunal's own events have the id in `fault`. Other tools' faults have values of any
+        // Only Tribunal's own events have the fault's id. Other tools' faults have values of any
         // form, so keep only the names of nodes.
-        if fault.first.fault.is_none() {
+        let is_from_other_tool = fault.first.fault.is_none();
+        if is_from_other_tool {
             targets.retain(|word| parse_node(word).is_some());
         }
 
@@ -119,12 +129,13 @@ impl FaultOutline {
         words
     }
 
+    /// Describes what happened to the targets, without the time or the losses.
     fn describe_effect(&self) -> String {
         let (name, nodes) = (&self.name, list(&self.targets));
         if self.is_on_edge() {
             return self.describe_edges();
         }
-        if self.kind() == Some(FaultKind::Partition) && !self.has_one_side() {
+        if self.kind() == Some(FaultKind::Partition) && !self.are_targets_one_side() {
             let shape = self.shape.map(|shape| format!(" ({shape})"));
             return format!("the network was partitioned{}", shape.unwrap_or_default());
         }
@@ -144,12 +155,11 @@ impl FaultOutline {
     }
 
     /// Returns whether the targets of a partition are one of its two sides.
-    fn has_one_side(&self) -> bool {
-        let has_no_sides =
-            |shape| matches!(shape, Shape::Bridge | Shape::MajoritiesRing | Shape::Links);
-        !self.targets.is_empty() && !self.shape.is_none_or(has_no_sides)
+    fn are_targets_one_side(&self) -> bool {
+        !self.targets.is_empty() && self.shape.is_some_and(Shape::has_sides)
     }
 
+    /// Describes a fault on edges, with one clause for each callee: `a and b were cut off from db`.
     fn describe_edges(&self) -> String {
         let mut callers_of: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (caller, callee) in self.targets.iter().filter_map(|target| ends_of(target)) {
@@ -173,6 +183,8 @@ impl FaultOutline {
     }
 }
 
+/// Returns the first few losses of the first target that has any. A power loss lists them in a fact
+/// such as `n1_lost`.
 fn losses_of<'a>(targets: &[String], fact: impl Fn(&str) -> Option<&'a Value>) -> Vec<String> {
     let mut of_nodes = targets
         .iter()
@@ -192,6 +204,7 @@ fn field_of<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     }
 }
 
+/// Returns the links in the fact `LINKS`, or `None` if it has none.
 fn links_in(fact: Option<&Value>) -> Option<Vec<String>> {
     match fact {
         Some(Value::Map(links)) if !links.is_empty() => Some(links.keys().cloned().collect()),

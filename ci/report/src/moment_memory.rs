@@ -8,7 +8,20 @@
 //! - a `MomentRecord` for each moment, which says how often it came. The fewer its `occasions`, the
 //!   rarer it is, and the sooner the soak targets it;
 //! - `Situation`s, which say how to reach moments again. Each has a *lead*, such as "n3 returns
-//!   after 12 s under this load", and the moments that followed.
+//!   after 12 s under this load", and as its *targets* the moments that followed.
+//!
+//! A situation *owns* a moment if it is the soak's way to reach that moment, usually because it
+//! showed the moment first. For example, n3 creates a snapshot file on its return, and meanwhile
+//! writes to its log, as it always does:
+//!
+//! ```text
+//! lead      n3 returns after 12 s
+//! targets   create snap/tmp*    owned
+//!           write wal/*         not owned; since: create snap/tmp*
+//! ```
+//!
+//! The soak decides what to add. This file reads and writes the memory, merges those of several
+//! shards (`join`), and keeps it small (`forget_excess`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +48,8 @@ const MOMENTS_MAX: usize = 1_500;
 const SITUATIONS_MAX: usize = 100;
 const TARGETS_MAX: usize = 150;
 
-/// The number of misses in a row after which a lead is no longer trusted to reach a moment.
+/// After a fault has waited in vain for a target this many times in a row, its lead is no longer
+/// trusted to reach it.
 const MISSES_MAX: u32 = 3;
 
 /// The greatest times that a valid file has: thirty years in all, and an hour for a restart.
@@ -70,8 +84,9 @@ pub struct MomentRecord {
     /// one.
     pub count: u64,
     /// The number of times that a fault, or the load of a run, led to the moment at a node.
-    /// Repetitions of a lead do not count.
+    /// Runs that repeat a lead do not count, because they bring the moment about on purpose.
     pub occasions: u64,
+    /// The faults that came at the moment, in all situations together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tried: BTreeMap<FaultKind, Tries>,
 }
@@ -96,13 +111,13 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// True if the situation is kept for this moment, usually because no earlier situation had it.
-    /// Otherwise it is a common call that came while the node did something new, such as a write
-    /// while it received a snapshot.
+    /// True if the situation owns this moment. Otherwise the moment is a common call that came
+    /// while the node did something new.
     pub is_own: bool,
     /// For such a common call, the new call that came before it, such as the creation of the
     /// snapshot's file. A fault waits for that call first, so that it does not hit an earlier,
-    /// ordinary write. The target ranks as high as that call.
+    /// ordinary write. When the soak chooses targets, this one counts as being as rare as that
+    /// call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// The number of faults of each kind that came at the moment in this situation.
@@ -222,30 +237,29 @@ impl MomentMemory {
         &mut self.situations[position]
     }
 
-    /// Drops the least useful moments, targets and situations beyond the limits. Lines that came
-    /// only once go first.
+    /// Drops the least useful moments, targets and situations beyond the limits.
     pub fn forget_excess(&mut self) {
-        let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
-        self.moments.sort_by_key(|it| Reverse(worth(it)));
-        self.moments.truncate(MOMENTS_MAX);
-        self.moments
-            .sort_by(|one, other| one.moment.cmp(&other.moment));
+        self.limit_moments();
 
         let mut situations = std::mem::take(&mut self.situations);
-        let is_useful = |it: &MomentTarget| {
+        // Drop the targets whose records are gone. If too many remain, prefer those that a fault
+        // can wait for, then file operations (`is_on_file`), and then owned moments.
+        let can_be_awaited = |it: &MomentTarget| {
             self.record_of(&it.moment)
                 .is_some_and(MomentRecord::can_be_aimed_at)
         };
         for Situation { targets, .. } in &mut situations {
             targets.retain(|it| self.record_of(&it.moment).is_some());
             if targets.len() > TARGETS_MAX {
-                targets
-                    .sort_by_key(|it| Reverse((is_useful(it), it.moment.is_on_file(), it.is_own)));
+                targets.sort_by_key(|it| {
+                    Reverse((can_be_awaited(it), it.moment.is_on_file(), it.is_own))
+                });
                 targets.truncate(TARGETS_MAX);
             }
         }
 
-        // A situation is needed only as long as it has a moment of its own.
+        // A situation is needed only as long as it owns a moment. If too many remain, prefer those
+        // with the rarest moments that are still to be tried.
         situations.retain(|it| it.targets.iter().any(|target| target.is_own));
         if situations.len() > SITUATIONS_MAX {
             situations.sort_by_cached_key(|it| self.fewest_occasions_left(it));
@@ -254,23 +268,35 @@ impl MomentMemory {
         self.situations = situations;
     }
 
-    /// Returns the number of occasions of the rarest moment that a situation is still needed for.
+    /// Keeps at most `MOMENTS_MAX` records. Prefers moments that have had a fault, then those that
+    /// a fault can wait for, and then those that came most often.
+    fn limit_moments(&mut self) {
+        let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
+        self.moments.sort_by_key(|it| Reverse(worth(it)));
+        self.moments.truncate(MOMENTS_MAX);
+        // Restore the order that `position_of` relies on.
+        self.moments
+            .sort_by(|one, other| one.moment.cmp(&other.moment));
+    }
+
+    /// Returns the `occasions` of the rarest moment that is still to be tried in a situation, or
+    /// `u64::MAX` if there is none. Such a moment is owned, its lead still reaches it, and some
+    /// kind of fault has not come at it yet.
     fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
-        let is_left = |it: &&MomentTarget| {
-            // A target is exhausted once every kind of fault has been tried at it.
-            let is_exhausted = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
-            it.is_own && it.is_reliable() && !is_exhausted
+        let is_still_to_try = |it: &&MomentTarget| {
+            let has_had_all_faults = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
+            it.is_own && it.is_reliable() && !has_had_all_faults
         };
-        let left = situation.targets.iter().filter(is_left);
-        let records = left.filter_map(|it| self.record_of(&it.moment));
+        let to_try = situation.targets.iter().filter(is_still_to_try);
+        let records = to_try.filter_map(|it| self.record_of(&it.moment));
         let aimable = records.filter(|it| it.can_be_aimed_at());
         aimable.map(|it| it.occasions).min().unwrap_or(u64::MAX)
     }
 }
 
 impl MomentRecord {
-    /// Returns whether a fault can wait for this moment. A line that came only once may be made of
-    /// data, and never come again.
+    /// Returns whether a fault can wait for this moment: it is a file operation (`is_on_file`), or
+    /// a log line that has come again. A line that came only once may be made of data.
     pub fn can_be_aimed_at(&self) -> bool {
         self.moment.is_on_file() || self.count > 1
     }
@@ -316,6 +342,7 @@ impl MomentTarget {
         }
     }
 
+    /// Returns whether the situation's lead is still trusted to reach this moment.
     pub fn is_reliable(&self) -> bool {
         self.misses < MISSES_MAX
     }

@@ -73,13 +73,14 @@ impl NodeFolder {
         self.path.ends_with(&self.name)
     }
 
-    /// Reads the node's logs. Of a huge log, reads only the `wanted` times, and gives the first of
-    /// them the most room. Without such times, reads its end.
+    /// Reads the node's logs. Of a huge log, reads only the lines from the `wanted` spans of time,
+    /// or its end if there are no such spans or no index. The caller lists the most important span
+    /// first, because that one may take the most bytes.
     pub fn read_log(&self, began_unix_ms: u64, wanted: &[Range<LogTime>]) -> NodeLog {
         let mut index = log_index::read(&self.path);
         // Read the node's output even if the index does not list it.
         index.entry(OUTPUT.into()).or_default();
-        let room = BYTES_MAX / index.len() as u64;
+        let bytes_max = BYTES_MAX / index.len() as u64;
 
         let mut log = NodeLog::default();
         for (name, growth) in &index {
@@ -89,7 +90,7 @@ impl NodeFolder {
                 began_unix_ms,
             };
             // A log may have been rotated away.
-            let _ = file.read_into(&mut log, wanted, room);
+            let _ = file.read_into(&mut log, wanted, bytes_max);
         }
         if index.len() > 1 {
             log.lines.sort_by_key(|line| line.at_ms);
@@ -106,12 +107,18 @@ struct LogFile<'a> {
 }
 
 impl LogFile<'_> {
-    fn read_into(&self, log: &mut NodeLog, wanted: &[Range<LogTime>], room: u64) -> io::Result<()> {
+    /// Appends the file's lines to `log`. Reads at most `bytes_max` bytes for them.
+    fn read_into(
+        &self,
+        log: &mut NodeLog,
+        wanted: &[Range<LogTime>],
+        bytes_max: u64,
+    ) -> io::Result<()> {
         let length = fs::metadata(&self.path)?.len();
-        log.is_partial |= length > room;
+        log.is_partial |= length > bytes_max;
 
         let first = log.lines.len();
-        for part in self.choose_parts(length, wanted, room) {
+        for part in self.choose_parts(length, wanted, bytes_max) {
             let mut end = part.start;
             for line in self.read_part(part)?.split_inclusive(|byte| *byte == b'\n') {
                 end += line.len() as u64;
@@ -139,26 +146,32 @@ impl LogFile<'_> {
         *self.growth != LogGrowth::default()
     }
 
+    /// Converts a time to a `LogTime`, which is negative before the history began.
     fn since_begin(&self, unix_ms: u64) -> LogTime {
         unix_ms.wrapping_sub(self.began_unix_ms) as LogTime
     }
 
     /// Returns the ranges of bytes to read, in order and without overlaps.
-    fn choose_parts(&self, length: u64, wanted: &[Range<LogTime>], room: u64) -> Vec<Range<u64>> {
-        if length <= room || wanted.is_empty() || !self.has_index() {
-            return Vec::from_iter(Some(length.saturating_sub(room)..length));
+    fn choose_parts(
+        &self,
+        length: u64,
+        wanted: &[Range<LogTime>],
+        bytes_max: u64,
+    ) -> Vec<Range<u64>> {
+        if length <= bytes_max || wanted.is_empty() || !self.has_index() {
+            return Vec::from_iter(Some(length.saturating_sub(bytes_max)..length));
         }
 
-        let mut room = room;
+        let mut bytes_left = bytes_max;
         let mut parts = Vec::new();
         for time in wanted {
             let [from, until] =
                 [time.start, time.end].map(|ms| self.began_unix_ms.saturating_add_signed(ms));
             let bytes = self.growth.bytes_during(from..until);
-            // Each wanted time takes at most half of the remaining room, which leaves some for the
-            // later ones.
-            let taken = bytes.end.saturating_sub(bytes.start).min(room / 2);
-            room -= taken;
+            // Each span takes at most half of the remaining bytes, which leaves some for the later
+            // spans.
+            let taken = bytes.end.saturating_sub(bytes.start).min(bytes_left / 2);
+            bytes_left -= taken;
             parts.push(bytes.start..bytes.start + taken);
         }
         merge_ranges(parts)

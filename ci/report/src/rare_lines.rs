@@ -1,6 +1,13 @@
-//! Finds the kinds of log line that may explain a violation: rare ones, from the right seconds, and
-//! from as many nodes as possible. Lines are of the same *kind* if they differ only in numbers and
-//! ids.
+//! Picks the lines from the nodes' logs that a report shows next to a violation.
+//!
+//! Lines are of the same *kind* if they differ only in numbers and ids, as `served 1` and
+//! `served 2` do. The report shows one line for each kind. The steps are:
+//!
+//! 1. Count each kind in the logs of all nodes, to learn how rare it is.
+//! 2. Take the kinds with a line near the violation as *candidates*. Such a line lies in a wide
+//!    `window`, or in one of the narrower `close_times`.
+//! 3. Rank the candidates: the close ones first, and among them the rare ones, with the nodes
+//!    taking turns.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -16,16 +23,21 @@ use super::node_logs::{LogLine, LogTime, node_folders};
 /// The most kinds of line in a report.
 const REPORTED_MAX: usize = 40;
 
-/// The limits on memory for logs whose lines all differ: the kinds that one node may add to the
-/// candidates, and the kinds that are counted outside the window.
+/// The most kinds that one node may add to the candidates. This limits the memory for a log whose
+/// lines all differ.
 const CANDIDATES_MAX: usize = 2_000;
+
+/// The most kinds that step 1 counts, for the same reason.
 const COUNTED_MAX: usize = 200_000;
 
+/// The most characters that are shown of a line.
 const TEXT_LENGTH_MAX: usize = 300;
 
 /// The times in which log lines are looked for.
 pub struct LogSearch<'a> {
+    /// The start of the run, from which the times below count.
     pub began_unix_ms: u64,
+    /// The time around the violation.
     pub window: Range<LogTime>,
     /// The times around the operations of the counterexample and the likeliest fault. Lines from
     /// these times come before the others in `window`.
@@ -43,11 +55,14 @@ pub struct RareLines {
 #[derive(Default)]
 struct KindTally {
     hasher: RandomState,
+    /// The number of lines of each kind, at any time and any node.
     in_run: HashMap<u64, u64>,
+    /// The kinds with a line in the window or the close times, each with the line to show.
     candidates: HashMap<u64, RareLine>,
 }
 
 impl LogSearch<'_> {
+    /// Reads the logs in the folder of a run, and returns the lines to show.
     pub fn run(&self, folder: &Path) -> RareLines {
         let mut wanted = self.close_times.to_vec();
         wanted.push(self.window.clone());
@@ -80,8 +95,9 @@ impl LogSearch<'_> {
 }
 
 impl KindTally {
+    /// Does steps 1 and 2 for the log of one node.
     fn add_log(&mut self, node: &str, lines: &[LogLine], search: &LogSearch<'_>) {
-        let mut found = Vec::new();
+        let mut near_violation = Vec::new();
         for line in lines.iter().filter(|line| is_message(&line.text)) {
             let kind = self.hasher.hash_one(kind_of(&line.text));
             if self.in_run.len() < COUNTED_MAX || self.in_run.contains_key(&kind) {
@@ -91,25 +107,26 @@ impl KindTally {
             let Some(at_ms) = line.at_ms else { continue };
             let is_close = search.is_close(at_ms);
             if is_close || search.window.contains(&at_ms) {
-                found.push((is_close, at_ms, kind, &line.text));
+                near_violation.push((is_close, at_ms, kind, &line.text));
             }
         }
 
-        // Put close lines first, and lines with words such as `error`, so that the limit drops no
-        // line that would rank high.
-        if found.len() > CANDIDATES_MAX {
-            found.sort_by_cached_key(|(is_close, _, _, text)| (!is_close, !is_complaint(text)));
+        // The limit below drops the last lines. So begin with those that would rank high: the close
+        // ones, and among them the *complaints*, which have words such as `error`.
+        if near_violation.len() > CANDIDATES_MAX {
+            near_violation
+                .sort_by_cached_key(|(is_close, _, _, text)| (!is_close, !is_complaint(text)));
         }
         let limit = self.candidates.len() + CANDIDATES_MAX;
-        for (is_close, at_ms, kind, text) in found {
+        for (is_close, at_ms, kind, text) in near_violation {
             if self.candidates.len() < limit || self.candidates.contains_key(&kind) {
                 self.add_line(kind, node, at_ms, is_close, text);
             }
         }
     }
 
-    /// Counts a line. A kind is represented by its first line in the close times, or else in the
-    /// window, and counts only lines from the same times.
+    /// Adds a line to the candidate of its kind, which shows the earliest of its lines. If a kind
+    /// has any close line, only its close lines count.
     fn add_line(&mut self, kind: u64, node: &str, at_ms: LogTime, is_close: bool, text: &str) {
         let new = || RareLine {
             at_ms,
@@ -119,27 +136,29 @@ impl KindTally {
             count_in_run: 0,
             is_close,
         };
-        let known = self.candidates.entry(kind).or_insert_with(new);
-        if is_close && !known.is_close {
-            *known = new();
+        let candidate = self.candidates.entry(kind).or_insert_with(new);
+        // The first close line replaces all that came from the window.
+        if is_close && !candidate.is_close {
+            *candidate = new();
         }
-        if is_close != known.is_close {
+        if is_close != candidate.is_close {
             return;
         }
 
-        known.count += 1;
-        if !known.nodes.iter().any(|other| other == node) {
-            known.nodes.push(node.to_owned());
+        candidate.count += 1;
+        if !candidate.nodes.iter().any(|other| other == node) {
+            candidate.nodes.push(node.to_owned());
         }
-        if at_ms < known.at_ms {
-            (known.at_ms, known.text) = (at_ms, text.to_owned());
+        if at_ms < candidate.at_ms {
+            (candidate.at_ms, candidate.text) = (at_ms, text.to_owned());
             // The writer of the shown line comes first.
-            known.nodes.sort_by_key(|other| other != node);
+            candidate.nodes.sort_by_key(|other| other != node);
         }
     }
 
     fn into_candidates(mut self) -> Vec<RareLine> {
         for (kind, line) in &mut self.candidates {
+            // The kind is missing if it came after `COUNTED_MAX` others.
             let in_run = self.in_run.get(kind).copied();
             line.count_in_run = in_run.unwrap_or(0).max(line.count);
         }
@@ -158,22 +177,24 @@ pub fn is_message(line: &str) -> bool {
 fn rank(mut lines: Vec<RareLine>) -> Vec<RareLine> {
     // Counts within a factor of four are equally rare.
     lines.sort_by_cached_key(|line| {
-        let rarity = line.count_in_run.max(1).ilog(4);
+        let frequency = line.count_in_run.max(1).ilog(4);
         let is_calm = !is_complaint(&line.text);
         (
             !line.is_close,
-            rarity,
+            frequency,
             is_calm,
             line.at_ms,
             line.text.clone(),
         )
     });
 
+    // Number each node's lines from 1, separately for the close ones and the others. The stable
+    // sort below then gives the first line of every node, then the second of each, and so on.
     let mut turns: BTreeMap<(bool, String), usize> = BTreeMap::new();
     let mut ranked = Vec::new();
     for line in lines {
-        let place = (line.is_close, line.nodes[0].clone());
-        let turn = turns.entry(place).or_default();
+        let writer = line.nodes[0].clone();
+        let turn = turns.entry((line.is_close, writer)).or_default();
         *turn += 1;
         ranked.push((*turn, line));
     }

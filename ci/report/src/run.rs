@@ -2,6 +2,17 @@
 //!
 //! `--format json` prints it, and the run's folder keeps it as `verdict.json`. The text on the
 //! terminal and the HTML report are made from it.
+//!
+//! `RunReport` is the whole report, and most other types here are its parts. The main part is
+//! `checks`, with one `Check` for the result of each checker. `overall_verdict` combines them. A
+//! `Check` has several texts:
+//!
+//! | field | is set | example |
+//! |---|---|---|
+//! | `about` | always | `28047 operations on 672 keys` |
+//! | `reason` | if the verdict is unknown | `no node could tell` |
+//! | `says` | for a violation | `A stale read: key 1 held 23 before the read began, …` |
+//! | `shown` | for a violation | the whole counterexample |
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +39,7 @@ use super::scenarios::ScenarioReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
 
-/// The names of the checkers that other code asks for.
+// The values of `Check::checker` that other code looks for.
 pub const LINEARIZABILITY: &str = "linearizability";
 pub const LIVENESS: &str = "liveness";
 pub const DIGEST: &str = "digest";
@@ -111,12 +122,13 @@ pub struct RunReport {
     /// The kinds of fault in the run that the system does not claim to survive. They prove nothing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub beyond_contract: Vec<FaultKind>,
-    /// The faults that were asked for and not reached.
+    /// The nodes, services and edges that a requested kind of fault never hit.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<CoverageGap>,
     /// The assumptions of a user's protocol.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assumptions: Vec<String>,
+    /// The result of each checker.
     pub checks: Vec<Check>,
     /// The command that repeats the run.
     pub replay: String,
@@ -130,6 +142,7 @@ pub struct RunReport {
     /// load.
     pub seconds_without_read_max: f64,
     pub seconds_without_write_max: f64,
+    /// The time from the final heal until the cluster served again, if it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds_to_recover: Option<f64>,
     /// The start of the run in milliseconds since 1970, to find it in the nodes' logs.
@@ -286,10 +299,12 @@ pub struct Check {
     /// The way in which the check failed, if the checker has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
-    /// The time in which the run waited in vain, if the violation rests on a deadline.
+    /// The part of the run in which a wait ran out, if the violation rests on a deadline. An
+    /// overloaded host may excuse such a violation.
     #[serde(skip)]
     pub waited: Waited,
-    /// A time of the history after which nothing could have undone the violation, if one is known.
+    /// The time in the history from which the violation was certain, whatever came later, if that
+    /// is known.
     #[serde(skip)]
     pub certain_at: Option<Duration>,
     /// The reason why the verdict is unknown.
@@ -432,9 +447,9 @@ impl Check {
     }
 
     /// Adds the kind of the violation, and its description in one sentence.
-    pub fn saying(mut self, mistake: Failure) -> Check {
-        self.kind = Some(mistake.kind);
-        self.says = Some(mistake.text);
+    pub fn saying(mut self, failure: Failure) -> Check {
+        self.kind = Some(failure.kind);
+        self.says = Some(failure.text);
         self
     }
 }

@@ -27,11 +27,15 @@ use super::scenarios;
 /// effect.
 const WIDTH_WITHOUT_EVIDENCE: usize = 86;
 
+/// That column is left out unless the terminal has more than this many characters for it.
+const EVIDENCE_WIDTH_MIN: usize = 20;
+
 /// The most assertions in the table. The HTML report has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
 
 /// A sentence next to the verdict, which a reader must know to trust it.
 pub struct Warning {
+    /// The word before the text, such as `note:`, with its padding.
     pub label: &'static str,
     pub text: NoteText,
     /// True if the warning only says that the run tested less than it was meant to.
@@ -127,10 +131,12 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
         let mut counterexample = check.shown.as_ref()?.trim_end();
 
         // Some reads are right only once the system has finished its work in the background, such
-        // as a queued job. If such a read is still wrong after the heal, the counterexample has
-        // only the final reads. On one screen, these would push out the faults and the log lines,
-        // which say more. So drop them. If several keys failed, the checker's text ends with a
-        // paragraph that lists the keys, and only that paragraph stays.
+        // as a queued job. If that work was lost, the report has `changes`, and the counterexample
+        // has only the final reads.
+        //
+        // On one screen, these reads would push out the faults and the log lines, which say more.
+        // So drop the counterexample there. Keep only its last paragraph if several keys failed,
+        // because that paragraph lists the keys.
         let lost_background_work = check
             .circumstances
             .iter()
@@ -143,6 +149,7 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
         }
 
         let headline = check.says.as_ref();
+        // Do not repeat a counterexample that the headline already quotes.
         if headline.is_some_and(|it| it.contains(counterexample)) {
             counterexample = "";
         }
@@ -218,6 +225,7 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
 
     for note in &report.notes {
         let (text, is_about_coverage) = match note {
+            // Two forms of an ordinary note: one sentence, or a text with several parts.
             RunNote::Telling(sentence) => (NoteText::Whole(sentence.clone()), false),
             RunNote::InParts(text) => (text.clone(), false),
             // The run tested too little. If the system was the cause, as with a long downtime, the
@@ -260,8 +268,8 @@ pub fn next_steps(report: &RunReport, detail: Detail) -> Vec<String> {
     let drawings = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawings);
     let mut lines = Vec::from_iter(pages.map(|page| format!("report:  {}", page.display())));
-    if !report.replay.is_empty() && (detail == Detail::Full || report.verdict != Conclusion::Valid)
-    {
+    let is_replay_of_interest = detail == Detail::Full || report.verdict != Conclusion::Valid;
+    if !report.replay.is_empty() && is_replay_of_interest {
         lines.push(format!("again:   {}", report.replay));
     }
     lines
@@ -301,17 +309,18 @@ fn fault_table(report: &RunReport) -> String {
     }
     // A narrow terminal can do without the evidence, which the HTML report has too.
     let room = Screen::of_stdout().map(|it| it.width.saturating_sub(WIDTH_WITHOUT_EVIDENCE));
-    let has_room = room.is_none_or(|room| room > 20);
+    let has_room = room.is_none_or(|room| room > EVIDENCE_WIDTH_MIN);
     let mut rows = Builder::default();
     let titles = [
         "", "fault", "targets", "from", "lasted", "outage", "outcome", "evidence",
     ];
-    rows.push_record(titles.into_iter().take(if has_room { 8 } else { 7 }));
+    let columns = titles.len() - usize::from(!has_room);
+    rows.push_record(titles.into_iter().take(columns));
     for fault in &report.faults {
         let seconds = |ns: u64| Duration::from_nanos(ns).as_secs_f64();
         let began = seconds(fault.times.began_ns);
         let lasted = fault.times.healed_ns.map(|healed| seconds(healed) - began);
-        // The cut says what happens to the connections over a broken link. Name only the unusual
+        // `cut` says what a partition does to open connections. Name only the unusual
         // kinds, not `hold` and `reset`.
         let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
         let details = [

@@ -1,11 +1,21 @@
 //! Tribunal's own reports, read back from JSON: the output of a child process, or the verdict in
 //! the folder of a run.
 //!
-//! A report may come from any command, and from an earlier version. So every field of a report is
-//! optional. A field that is read with `or_default` also counts as missing if it has another shape.
+//! A report may come from any command, and from an earlier version. So `SavedReport` has the fields
+//! of all commands, and each is optional. A field that is read with `or_default` also counts as
+//! missing if it has another shape, so that one changed field does not lose the whole report.
 //!
-//! Tribunal does not parse its own sentences. Reasons and anomalies are types, and are put into words
-//! last. Code that needs a fact from a saved report gets a field here.
+//! Tribunal does not parse its own sentences. Reasons and anomalies are types, and are put into
+//! words last. Code that needs a fact from a saved report gets a field here. A field `says` is a
+//! sentence for the user.
+//!
+//! Three methods say why a command failed:
+//!
+//! | method | returns | for a stale read |
+//! |---|---|---|
+//! | `failure_kind` | a name by which to group failures | `A stale read` |
+//! | `short_reason` | a summary | the checker's name, and one sentence |
+//! | `explain` | the details | that violation, its operations, and its round |
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -35,6 +45,7 @@ use super::stack::ServiceReport;
 use super::tested_program::TestedImage;
 use super::witness::WitnessFields;
 
+/// The program under test: its container images, if it has any.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct SavedProgram {
@@ -47,12 +58,14 @@ pub struct SavedReport {
     // Every command.
     #[serde(deserialize_with = "or_default")]
     pub verdict: Option<Conclusion>,
+    /// The reason for an unknown verdict.
     pub reason: Option<String>,
     /// The message of a command that ended without a verdict.
     pub error: Option<String>,
     pub seconds: Option<f64>,
 
     // `run`, and the commands that repeat a run.
+    /// The folder of the run.
     #[serde(deserialize_with = "or_default")]
     pub run: Option<PathBuf>,
     #[serde(deserialize_with = "or_default")]
@@ -77,15 +90,17 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     pub failed_in: Option<FailedRound>,
     pub began_unix_ms: Option<u64>,
-    /// The command that repeats the run. Empty if no command can.
+    /// The command that repeats the run. An empty string if no command can.
     #[serde(deserialize_with = "or_default")]
     pub replay: Option<String>,
     #[serde(deserialize_with = "or_default")]
     pub operations: Option<OpCounts>,
     #[serde(deserialize_with = "or_default")]
     pub faults: Vec<SavedFault>,
+    /// The times during which nodes reported that they were the leader.
     #[serde(deserialize_with = "or_default")]
     pub leaders: Vec<Leadership>,
+    /// The results of the probes that ask each node whether it leads.
     #[serde(deserialize_with = "or_default")]
     roles: Vec<ProbedRole>,
     #[serde(deserialize_with = "or_default")]
@@ -105,13 +120,18 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     properties: Vec<SavedProperty>,
 
-    // `crashes`. The cases that count against the system come before those that are excused.
+    // `crashes`, which restarts nodes on the *disks* (sets of files) that a crash may leave.
+    /// The disks on which the system failed. The cases that count against it come first. After them
+    /// come those in which a node may have had a good reason to refuse to start.
     #[serde(deserialize_with = "or_default")]
     cases: Vec<SavedCheck>,
+    /// The disk model, such as `ext4`.
     #[serde(deserialize_with = "or_default")]
     pub disk: String,
+    /// The number of different disks on which the nodes were started.
     #[serde(deserialize_with = "or_default")]
     pub disks: u64,
+    /// The settings of the system, as `NAME=VALUE`.
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
 
@@ -129,13 +149,16 @@ pub struct SavedCheck {
     /// The [`FailureKind`](super::failure::FailureKind) in words.
     kind: Option<String>,
     pub says: Option<String>,
+    /// The checker's counterexample.
     #[serde(deserialize_with = "witness_fields")]
     pub witness: WitnessFields,
+    /// The events around the violation that may have caused it.
     #[serde(deserialize_with = "or_default")]
     pub circumstances: Option<Circumstances>,
+    /// An example of each kind of anomaly that the report found, the worst first.
     #[serde(deserialize_with = "or_default")]
     pub anomalies: Vec<SavedAnomaly>,
-    /// The crash that left the disk.
+    /// In `crashes`, the description of the crash that produced this disk.
     crash: Option<String>,
 }
 
@@ -144,11 +167,13 @@ pub struct SavedCheck {
 #[serde(default)]
 pub struct SavedAnomaly {
     pub kind: String,
+    /// The number of keys with this kind of anomaly. `None` if the keys could not be sorted by
+    /// kind, so that this is only the checker's own counterexample again.
     keys: Option<usize>,
     steps: Vec<Step>,
 }
 
-/// A command for maintenance.
+/// A command for maintenance, with each time that the run executed it.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct SavedMaintenance {
@@ -162,19 +187,26 @@ pub struct SavedMaintenance {
 pub struct SavedFault {
     pub fault: String,
     pub targets: Vec<String>,
+    /// The shape of a partition.
     #[serde(deserialize_with = "or_default")]
     pub shape: String,
+    /// The change to a clock.
     #[serde(deserialize_with = "or_default")]
     pub clock: String,
+    /// The error with which a fault made file operations fail.
     #[serde(deserialize_with = "or_default")]
     pub error: String,
+    /// The result of injecting the fault.
     #[serde(deserialize_with = "or_default")]
     pub outcome: Option<Outcome>,
+    /// True if an effect was observed. `evidence` describes it.
     pub effective: bool,
     #[serde(deserialize_with = "or_default")]
     pub evidence: SavedEvidence,
+    /// The reason why the fault did not go as planned, if it did not.
     #[serde(deserialize_with = "or_default")]
     pub reason: String,
+    /// This time and the next count from the start of the run.
     pub began_ns: u64,
     pub healed_ns: Option<u64>,
 }
@@ -199,11 +231,13 @@ impl SavedEvidence {
     }
 }
 
+/// A phase of a run, such as the load, with the numbers of its operations by outcome.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SavedPhase {
     #[serde(deserialize_with = "or_default")]
     phase: Option<Phase>,
     pub seconds: f64,
+    /// The successful share of the operations that a healthy system would not refuse.
     pub availability: Option<f64>,
     #[serde(default)]
     ok: usize,
@@ -222,8 +256,10 @@ pub struct StateCounts {
 pub struct SavedShrink {
     /// The smallest campaign that still fails.
     pub after: CampaignSize,
+    /// That campaign failed in `fails` of its `runs` final runs.
     pub fails: u64,
     pub runs: u64,
+    /// The command that runs it again.
     pub again: String,
 }
 
@@ -298,7 +334,8 @@ impl SavedReport {
         checks.filter(move |check| check.verdict == Some(verdict))
     }
 
-    /// Returns the violation with its evidence, or else the reason for the verdict.
+    /// Returns the violation with its evidence, or else the `short_reason`. Adds the crash or the
+    /// round in which it happened.
     pub fn explain(&self) -> Option<String> {
         if let Some(case) = self.first_case() {
             let crash = case.crash.as_deref().unwrap_or_default();
@@ -330,8 +367,11 @@ impl SavedReport {
 
     /// Returns the way in which the command failed, in words that are the same for every seed.
     pub fn failure_kind(&self) -> Option<String> {
-        let check = self.checks_with(self.verdict?).next().or(self.first_case());
-        match check.filter(|_| self.verdict != Some(Conclusion::Valid)) {
+        // Take the first check that has the verdict of the whole report, unless that is valid. A
+        // model check has no such checks, and fails by a property.
+        let deciding_check = self.checks_with(self.verdict?).next().or(self.first_case());
+        let has_failed = self.verdict != Some(Conclusion::Valid);
+        match deciding_check.filter(|_| has_failed) {
             Some(check) => check.kind.clone().or(check.checker.clone()),
             None => self.violated_property(),
         }
@@ -353,11 +393,13 @@ impl SavedReport {
 
 impl SavedCheck {
     /// Returns the worst anomaly, if the report has sorted the failing keys by their kind of
-    /// anomaly. The checker's counterexample may then be about another anomaly.
+    /// anomaly. `says` then describes this anomaly, while `witness` may be about another, so the
+    /// methods below prefer it to `witness`.
     pub fn worst_anomaly(&self) -> Option<&SavedAnomaly> {
         self.anomalies.first().filter(|it| it.keys.is_some())
     }
 
+    /// Returns the sentence about the violation, followed by the operations that prove it.
     fn with_evidence(&self) -> Option<String> {
         let says = self.says.as_ref()?;
         Some(match self.worst_anomaly() {
@@ -369,6 +411,7 @@ impl SavedCheck {
         })
     }
 
+    /// Returns the checker's name with one sentence about the violation.
     fn short_reason(&self) -> String {
         let message = match self.worst_anomaly() {
             Some(_) => self.says.as_deref(),

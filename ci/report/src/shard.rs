@@ -169,7 +169,7 @@ pub type ShardFile = (PathBuf, ShardResult);
 /// Reads all parts in these folders. Also returns a message for each folder or file that could not
 /// be read.
 pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<ShardFile>, Vec<String>)> {
-    let (mut parts, mut problems, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let (mut parts, mut problems, mut found_files) = (Vec::new(), Vec::new(), BTreeSet::new());
     for folder in folders {
         let (mut files, shown) = (Vec::new(), folder.display());
         if let Err(error) = find_files(folder, &mut files) {
@@ -179,7 +179,9 @@ pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<ShardFile>, Vec<Stri
         }
         files.sort();
         // A folder may be named twice.
-        files.retain(|file| known.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
+        files.retain(|file| {
+            found_files.insert(file.canonicalize().unwrap_or_else(|_| file.clone()))
+        });
         for file in files {
             match read(&file) {
                 Ok(part) => parts.push((file, part)),
@@ -228,17 +230,17 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
         refuse!("{shown} was written by a newer version of tribunal; merge it with that one");
     }
     part.summary.valid = std::mem::take(&mut part.valid);
-    // The folder may have been copied from another host, so point to the runs that lie next to the
-    // file.
+    // The folder may have been copied from another host, where the runs had other paths. If a run's
+    // folder lies next to this file, point its row and its replay command there.
     let folder = file.parent().unwrap_or(Path::new(""));
     let kinds = part.summary.kinds.iter_mut();
     let kinds = kinds.chain(&mut part.earlier_violations);
     for row in kinds.flat_map(|kind| &mut kind.runs) {
-        let here = row.run.file_name().map(|name| folder.join(name));
-        if let Some(here) = here.filter(|here| here.exists()) {
-            let (there, replay) = (shell_path(&row.run), &row.replay);
-            row.replay = replay.replace(&*there, &shell_path(&here));
-            row.run = here;
+        let local_run = row.run.file_name().map(|name| folder.join(name));
+        if let Some(local_run) = local_run.filter(|local_run| local_run.exists()) {
+            let (recorded_run, replay) = (shell_path(&row.run), &row.replay);
+            row.replay = replay.replace(&*recorded_run, &shell_path(&local_run));
+            row.run = local_run;
         }
     }
     Ok(part)
@@ -255,10 +257,11 @@ pub fn select_shard<T>(
     shard: (usize, usize),
 ) -> Vec<T> {
     let (this_part, parts) = shard;
-    let known: Vec<(f64, String)> = all.iter().map(time_and_name).collect();
+    let times_and_names: Vec<(f64, String)> = all.iter().map(time_and_name).collect();
     let mut longest_first: Vec<usize> = (0..all.len()).collect();
     longest_first.sort_by(|one, other| {
-        let ((seconds, name), (other_seconds, other_name)) = (&known[*one], &known[*other]);
+        let ((seconds, name), (other_seconds, other_name)) =
+            (&times_and_names[*one], &times_and_names[*other]);
         other_seconds
             .total_cmp(seconds)
             .then_with(|| name.cmp(other_name))
@@ -270,7 +273,7 @@ pub fn select_shard<T>(
     for index in longest_first {
         let least_loaded = (0..parts).min_by_key(|part| (loads[*part], *part));
         let least_loaded = least_loaded.unwrap_or(0);
-        let (seconds, _) = &known[index];
+        let (seconds, _) = &times_and_names[index];
         let (millis, items) = &mut loads[least_loaded];
         *millis += (seconds * 1000.0) as u64;
         *items += 1;

@@ -4,6 +4,25 @@
 //! `soak` and `run --seed-count` write it for their runs. `merge` writes it for everything that
 //! several hosts found, so a "run" here can also be an entry of a suite or a search of a check.
 //!
+//! The parts of a summary, with the functions that write them:
+//!
+//! ```text
+//! 5 runs in 4 m: 2 invalid, 0 unknown, 3 valid            `heading`
+//!
+//! invalid: raft: linearizability: A stale read, 2 runs    `list_runs`: each `FailureGroup`,
+//!     A stale read: key 1 held 23 before …
+//!     seed 7: tribunal replay …
+//!     seed 9: tribunal replay …
+//!
+//! seed  ok  fail  info  faults  seconds  run              and a table of the valid runs
+//! …
+//!
+//! total:   …                                              `remarks`
+//! ```
+//!
+//! Results come in through `add_run`, `add_group` and `merge`. `show` gives the text for the
+//! terminal, with long lists cut, and `full_text` the text for the file.
+//!
 //! The summary of a soak also says what it covered. A *choice* is one value of one option that the
 //! soak varies from run to run, such as the workload `set` or the fault `kill`.
 
@@ -28,10 +47,10 @@ use super::moment_summary::MomentSummary;
 use super::run::{Check, RunNote, RunReport, ThinKind};
 use super::totals::Totals;
 
-/// The number of valid runs that the terminal shows. The file has all of them.
+/// The most valid runs that the terminal lists. If there are more, it only counts them.
 const VALID_SHOWN: usize = 20;
 
-/// The number of runs of one kind that the terminal shows.
+/// The number of runs that the terminal shows of each `FailureGroup`.
 const GROUP_SHOWN: usize = 5;
 
 /// The number of the rarest trigger points that the terminal shows.
@@ -156,7 +175,9 @@ pub struct ResultRow {
     pub struck: String,
     pub seconds: f64,
     pub began_unix_ms: u64,
+    /// The run's folder.
     pub run: PathBuf,
+    /// The command that repeats it.
     pub replay: String,
 }
 
@@ -205,14 +226,14 @@ impl Summary {
     ///
     /// A run has one value of most options. So if 2 workloads and 1 size are untried, at least 2
     /// more runs are needed. But only a run with random options makes choices, and a soak also has
-    /// runs that target trigger points. `blind_runs` is the number of random runs that it began.
-    pub fn estimate_untried(&mut self, blind_runs: u32) {
+    /// runs that target trigger points. So the estimate counts only the random runs.
+    pub fn estimate_untried(&mut self, random_runs_begun: u32) {
         // The option of each untried choice, such as [workload, workload, sizes].
         let untried = self.covered.untried();
         let by_option = untried.chunk_by(|one, other| one == other);
         let missing_runs = by_option.map(<[_]>::len).max().unwrap_or(0);
         // A run that was begun may have ended without a verdict.
-        let random_runs = self.verdicts.total().min(blind_runs);
+        let random_runs = self.verdicts.total().min(random_runs_begun);
         if missing_runs == 0 || random_runs == 0 {
             return;
         }
@@ -304,29 +325,39 @@ impl Summary {
         lines
     }
 
-    /// Adds results of one kind, and returns the number of that kind so far. `None` for valid
-    /// results.
+    /// Adds runs with the same result. Returns the number of runs that have failed in this way so
+    /// far, or `None` for valid runs.
     pub fn add_group(&mut self, new: FailureGroup) -> Option<usize> {
         *self.verdicts.count_mut(new.verdict) += new.runs.len() as u32;
         if new.verdict == Conclusion::Valid {
             self.valid.extend(new.runs);
             return None;
         }
-        let name = |it: &FailureGroup| (it.verdict, it.system.clone(), it.kind.clone());
+
+        let identity = |it: &FailureGroup| (it.verdict, it.system.clone(), it.kind.clone());
         let mut count = new.runs.len();
-        match self.kinds.iter_mut().find(|it| name(it) == name(&new)) {
+        match self
+            .kinds
+            .iter_mut()
+            .find(|it| identity(it) == identity(&new))
+        {
             Some(known) => {
                 count += known.runs.len();
                 known.runs.extend(new.runs);
             }
             None => self.kinds.push(new),
         }
-        let worst = |it: &FailureGroup| std::cmp::Reverse((it.verdict, it.runs.len()));
-        self.kinds.sort_by_key(worst);
+
+        // `Invalid` is the greatest verdict.
+        let worst_first = |it: &FailureGroup| std::cmp::Reverse((it.verdict, it.runs.len()));
+        self.kinds.sort_by_key(worst_first);
         Some(count)
     }
 
+    /// Adds the runs of another summary. The caller combines `time`, `missed` and `moments`.
     pub fn merge(&mut self, other: Summary) {
+        // `add_group` counts the failed runs below. Valid runs need their count, since `other` may
+        // not have a row for each.
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
         self.totals.add(other.totals);
@@ -339,13 +370,14 @@ impl Summary {
         for note in other.notes {
             self.add_note(note);
         }
-        for kind in other.kinds {
-            self.add_group(kind);
+        for group in other.kinds {
+            self.add_group(group);
         }
     }
 
-    /// Resumes a soak that was stopped and started again, with the summary that it had saved. Call
-    /// this before adding any run.
+    /// Resumes a soak that was stopped and started again. Call this before adding any run. The
+    /// caller must fill in `earlier.time` and `earlier.missed`, which are saved outside the
+    /// summary.
     pub fn go_on_from(&mut self, mut earlier: Summary) {
         self.time = earlier.time;
         // The earlier runs have already removed from `missed` the faults that took effect. Without
@@ -357,14 +389,16 @@ impl Summary {
     }
 
     pub fn rows(&self) -> impl Iterator<Item = &ResultRow> {
-        let failed = self.kinds.iter().flat_map(|kind| &kind.runs);
+        let failed = self.kinds.iter().flat_map(|group| &group.runs);
         failed.chain(&self.valid)
     }
 
-    /// Returns the worst verdict, with the reason if it is unknown.
+    /// Returns the verdict on all runs, with the reasons if it is unknown. It is invalid if any run
+    /// is. Otherwise it is unknown if any run is, if no run finished, or if a required fault or
+    /// assertion never happened.
     pub fn verdict(&self) -> (Conclusion, Option<String>) {
-        let worst = self.kinds.first().map(|kind| kind.verdict);
-        let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
+        let worst = self.kinds.first().map(|group| group.verdict);
+        let rows = self.kinds.iter().flat_map(|group| &group.runs);
         let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
         let no_run = (self.verdicts.total() == 0).then(|| self.why_no_run());
         let tested_too_little = no_run.or_else(|| self.what_never_happened());
@@ -409,24 +443,30 @@ impl Summary {
             _ => "runs",
         };
         let (time, verdicts) = (HumanTime(self.time), self.verdicts);
-        let gap = match self.time_for_first_run() {
+        let shortfall = match self.time_for_first_run() {
             Some(_) => Some(self.why_no_run()),
             None => self.what_never_happened(),
         };
-        let gap = gap.map_or_else(String::new, |gap| format!("; {gap}"));
-        format!("{runs}{of_planned} {noun} in {time}: {verdicts}{gap}")
+        let shortfall = shortfall.map_or_else(String::new, |shortfall| format!("; {shortfall}"));
+        format!("{runs}{of_planned} {noun} in {time}: {verdicts}{shortfall}")
     }
 
     pub fn show(&self) -> String {
-        self.with_heading(GROUP_SHOWN, VALID_SHOWN, MOMENTS_SHOWN)
+        self.render(GROUP_SHOWN, VALID_SHOWN, MOMENTS_SHOWN)
     }
 
     pub fn full_text(&self) -> String {
-        self.with_heading(usize::MAX, usize::MAX, usize::MAX) + "\n"
+        self.render(usize::MAX, usize::MAX, usize::MAX) + "\n"
     }
 
-    fn with_heading(&self, alike_max: usize, valid_max: usize, moments_max: usize) -> String {
-        let mut text = format!("{}\n\n{}", self.heading(), self.text(alike_max, valid_max));
+    /// Returns the whole summary, with limits on the runs of each group, the valid runs, and the
+    /// trigger points.
+    fn render(&self, group_max: usize, valid_max: usize, moments_max: usize) -> String {
+        let mut text = format!(
+            "{}\n\n{}",
+            self.heading(),
+            self.list_runs(group_max, valid_max)
+        );
         for moments in &self.moments {
             text = format!("{}\n\n{}", text.trim_end(), moments.table(moments_max));
         }
@@ -437,45 +477,63 @@ impl Summary {
     /// Returns a line with the command that shrinks the worst failure, if that failure is a run.
     pub fn shrink_hint(&self) -> String {
         let worst = self.kinds.first();
-        let worst = worst.filter(|kind| kind.verdict == Conclusion::Invalid);
-        let run = worst.map(|kind| &kind.runs[0].run);
+        let worst = worst.filter(|group| group.verdict == Conclusion::Invalid);
+        let run = worst.map(|group| &group.runs[0].run);
+        // `shrink` needs the campaign file that a run leaves in its folder.
         let run = run.filter(|run| run.join(CAMPAIGN).exists());
         run.map_or_else(String::new, |run| {
             format!("\nsmaller: {} shrink {}", program::name(), shell_path(run))
         })
     }
 
+    /// Lists only the failed runs.
     pub fn failures(&self) -> String {
-        self.text(GROUP_SHOWN, 0)
+        self.list_failures(GROUP_SHOWN).trim_end().to_owned()
     }
 
-    /// Lists up to `alike_max` runs of each kind of failure, and the valid runs unless there are
-    /// more than `valid_max`.
-    fn text(&self, alike_max: usize, valid_max: usize) -> String {
+    /// Lists the failures, and then the valid runs. If there are more valid runs than `valid_max`,
+    /// they are only counted.
+    fn list_runs(&self, group_max: usize, valid_max: usize) -> String {
+        let mut text = self.list_failures(group_max);
+        if self.valid.len() > valid_max {
+            let _ = write!(text, "the {} others are valid", self.valid.len());
+        } else if !self.valid.is_empty() {
+            text += &self.valid_table();
+        }
+        text.trim_end().to_owned()
+    }
+
+    /// Lists up to `group_max` runs of each kind of failure, with a blank line after each group.
+    fn list_failures(&self, group_max: usize) -> String {
         let mut text = String::new();
-        for it in &self.kinds {
-            let (system, kind, verdict, runs) = (&it.system, &it.kind, it.verdict, &it.runs);
+        for group in &self.kinds {
+            let FailureGroup {
+                system,
+                kind,
+                verdict,
+                runs,
+            } = group;
             let count = match runs.len() {
                 1 => String::new(),
                 count => format!(", {count} runs"),
             };
             let why = runs[0].why_with_hosts();
             let _ = writeln!(text, "{verdict}: {system}: {kind}{count}\n    {why}");
-            for row in runs.iter().take(alike_max) {
+            for row in runs.iter().take(group_max) {
                 let _ = writeln!(text, "    {}: {}", row.title(), row.replay);
             }
-            if runs.len() > alike_max {
-                let _ = writeln!(text, "    and {} more", runs.len() - alike_max);
+            if runs.len() > group_max {
+                let _ = writeln!(text, "    and {} more", runs.len() - group_max);
             }
             text.push('\n');
         }
-        if valid_max > 0 && self.valid.len() > valid_max {
-            let _ = write!(text, "the {} others are valid", self.valid.len());
-            return text;
-        }
+        text
+    }
+
+    fn valid_table(&self) -> String {
         let mut table = Builder::default();
         table.push_record(["seed", "ok", "fail", "info", "faults", "seconds", "run"]);
-        for row in self.valid.iter().take(valid_max) {
+        for row in &self.valid {
             let OpCounts { ok, fail, info } = row.operations;
             table.push_record([
                 row.seed.unwrap_or_default().to_string(),
@@ -487,10 +545,7 @@ impl Summary {
                 row.run.display().to_string(),
             ]);
         }
-        if !self.valid.is_empty() && valid_max > 0 {
-            text += &output::table(table);
-        }
-        text.trim_end().to_owned()
+        output::table(table)
     }
 }
 
@@ -619,7 +674,7 @@ mod tests {
             planned: Some(6),
             ..Summary::default()
         };
-        let text = summary.heading() + "\n\n" + &summary.text(1, 1);
+        let text = summary.heading() + "\n\n" + &summary.list_runs(1, 1);
         let begins = "5 of 6 runs in 2 h 30 m: 2 invalid, 1 unknown, 2 valid\n\n\
                       invalid: raft: linearizability, 2 runs\n    <b>a stale read</b>\n    \
                       seed 7: tribunal replay runs/raft-0001-seed7\n    and 1 more\n\n\

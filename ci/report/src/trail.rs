@@ -14,6 +14,10 @@
 //!    Each failing key then has one vote, which `share_blame` divides among the faults that were
 //!    close to its changes.
 //!
+//! A caller builds the trail with `of_key`, `of_operations` or `before`, and takes the faults from
+//! `TimedFault::all_of_run` or `all_of_history`. After `rank`, `likeliest` picks the fault to name,
+//! and `close_times` the times whose log lines to show.
+//!
 //! The ranking proves nothing. It uses only times and kinds of fault, and knows nothing about the
 //! system.
 
@@ -116,7 +120,9 @@ pub struct RankedFault {
 }
 
 impl Trail {
-    /// Returns the trail of a violation that is no part of the history, such as a crash.
+    /// Returns the trail of a violation that is no part of the history, such as a crash. There are
+    /// no operations, so the whole window stands in for one. It covers `time`, and at least the
+    /// `LOOK_BACK_NS` before its end.
     pub fn before(time: Range<Duration>) -> Trail {
         let [from, until] = [time.start, time.end].map(|at| at.as_nanos() as u64);
         let window = from.min(until.saturating_sub(LOOK_BACK_NS))..until;
@@ -132,7 +138,7 @@ impl Trail {
     }
 
     /// Returns the trail of operations that contradict each other, given in the order of their
-    /// invocations.
+    /// invocations. The last of them counts as the wrong one.
     pub fn of_operations(history: &History, operations: &[&Operation]) -> Option<Trail> {
         let mut operations = Vec::from_iter(operations.iter().map(|it| span_of(history, it)));
 
@@ -237,15 +243,20 @@ impl Trail {
         let ends = ranked.iter().map(|it| it.fault.time.end);
         let last_heal = ends.filter(|end| *end < self.window.start).max();
         let recent_heal = last_heal.filter(|end| self.window.start - end <= LOOK_BACK_NS);
-        let window = recent_heal.unwrap_or(self.window.start)..self.window.end;
+        let widened = recent_heal.unwrap_or(self.window.start)..self.window.end;
 
-        ranked.retain(|it| it.failing_keys > 0 || overlaps(&it.fault.time, &window));
+        ranked.retain(|it| it.failing_keys > 0 || overlaps(&it.fault.time, &widened));
         ranked.sort_by(|one, other| other.weight.total_cmp(&one.weight));
         ranked
     }
 
-    /// Returns the weight of a fault in the usual ranking: its closeness to the trail, plus a
-    /// weight for each further sign that it is the cause.
+    /// Returns the weight of a fault in the usual ranking, in these steps:
+    ///
+    /// 1. Begin with its closeness to the trail, from 0 to 1.
+    /// 2. Add up to `HINT_WEIGHT` if it held up an operation.
+    /// 3. Add `LOSS_WEIGHT` if it can have lost or repeated a change.
+    /// 4. Add twice `HINT_WEIGHT` if it hit the calls of a node that served one of the operations.
+    /// 5. Reduce the sum if the system seemed right after the fault.
     fn weigh(&self, fault: &TimedFault) -> f64 {
         let (time, outline) = (&fault.time, &fault.outline);
         if time.end < self.window.start {
@@ -264,19 +275,19 @@ impl Trail {
         }
 
         // An operation that waited during a fault was probably affected by it.
-        let hit = Vec::from_iter(self.operations.iter().filter(|it| overlaps(time, it)));
+        let hit_operations = Vec::from_iter(self.operations.iter().filter(|it| overlaps(time, it)));
         let waited = |it: &&Span| {
             it.end
                 .min(time.end)
                 .saturating_sub(it.start.max(time.start))
         };
-        let longest_wait = hit.iter().map(waited).max().unwrap_or(0);
+        let longest_wait = hit_operations.iter().map(waited).max().unwrap_or(0);
         weight += HINT_WEIGHT * (longest_wait as f64 / AFTERMATH_NS as f64).min(1.0);
 
         // An *edge* is the calls from one service to another. A fault on it, like a lost response,
         // can make the caller retry, and so apply a change twice.
         let may_repeat = outline.kind() == Some(FaultKind::LostAnswers) || outline.is_on_edge();
-        let may_have_repeated = may_repeat && !hit.is_empty();
+        let may_have_repeated = may_repeat && !hit_operations.is_empty();
         if fault.is_crash() || may_have_repeated {
             weight += LOSS_WEIGHT;
         }
@@ -285,8 +296,12 @@ impl Trail {
             weight += 2.0 * HINT_WEIGHT;
         }
 
-        // An operation that the fault has hit may take effect after the heal.
-        let effects_end = hit.iter().map(|it| it.end).fold(time.end, u64::max);
+        // A right response after the fault speaks against it. But an operation that the fault has
+        // hit may take effect after the heal, so that response must come after the operation too.
+        let effects_end = hit_operations
+            .iter()
+            .map(|it| it.end)
+            .fold(time.end, u64::max);
         if effects_end < self.last_right {
             weight *= BEFORE_LAST_RIGHT_FACTOR;
         }
@@ -380,7 +395,9 @@ impl TimedFault {
             if fault.last.and_then(|last| last.field("effective")) == Some(&Value::Bool(false)) {
                 continue;
             }
-            let last = fault.last.or(fault.is_moment.then_some(fault.first));
+            // A fault that is only a single event ends where it begins.
+            let is_single_event = fault.is_moment;
+            let last = fault.last.or(is_single_event.then_some(fault.first));
             let outline = FaultOutline::of_span(&fault);
             let struck = match (outline.kind(), last.and_then(|it| it.field("effective_ns"))) {
                 (Some(FaultKind::PowerLoss), Some(Value::Int(ns))) => ns.unsigned_abs(),
@@ -443,15 +460,14 @@ fn in_trail_of(witness: &Witness, is_eventual: bool) -> impl Fn(&&Operation) -> 
     // may have taken effect too (`optional`).
     let listed = witness.needed.iter().chain(&witness.optional);
     let listed: BTreeSet<u64> = listed.map(|it| it.invoked).collect();
-    move |operation| match listed.len() {
-        // There were too many to list. Take the changes in the part of the history that has them.
-        0 if !is_eventual => {
-            operation.invoked >= witness.window.first && is_change(witness, operation)
-        }
-        2.. if !is_eventual => listed.contains(&operation.invoked),
-        // A single operation shows no cause, and the counterexample of an eventual read does not
-        // say which work was lost. Take all changes of the key.
-        _ => is_change(witness, operation),
+    move |operation| match (is_eventual, listed.len()) {
+        // The counterexample of an eventual read does not say which work was lost, and a single
+        // operation shows no cause. Take all changes of the key.
+        (true, _) | (false, 1) => is_change(witness, operation),
+        // An empty list means that there were too many to list. Take the changes in the part of the
+        // history that has them.
+        (false, 0) => operation.invoked >= witness.window.first && is_change(witness, operation),
+        (false, _) => listed.contains(&operation.invoked),
     }
 }
 
@@ -464,6 +480,7 @@ fn is_change(witness: &Witness, operation: &Operation) -> bool {
     !is_read && operation.outcome != Outcome::Fail
 }
 
+/// Returns the times of the changes of each failing key, including the counterexample's own key.
 fn changes_by_key(
     history: &History,
     all: &[Operation],

@@ -1,4 +1,13 @@
-//! The operations and faults of a counterexample, and their table in the terminal.
+//! The operations and faults of a history's counterexample, and their table in the terminal.
+//!
+//! ```text
+//!   line 1  0.10–0.20  client a at n1  write 1
+//!   line 2  0.30–0.40  client a at n1  write 2
+//!   line 3  0.50–0.60  client b at n2  read -> 1 (wrong)
+//! ```
+//!
+//! Some steps prove the violation, and the others only give *context*. Without `--verbose`, a long
+//! context is *folded*: one line stands for most of its steps.
 
 use std::collections::BTreeSet;
 
@@ -26,8 +35,10 @@ pub struct Step {
     pub completed: Option<u64>,
     pub from_ns: u64,
     pub until_ns: Option<u64>,
+    /// The label of the operation's client, such as `process 4`. `None` for a fault.
     pub client: Option<String>,
     pub node: Option<String>,
+    /// The role of that node, such as `leader`.
     pub role: Option<String>,
     pub text: String,
     /// The place of the step in the history's file.
@@ -50,7 +61,7 @@ pub struct Step {
     pub is_unknown: bool,
 }
 
-/// A mark on a step that begins or ends the story of a key.
+/// A mark on a step that the user should notice, such as `(wrong)`. Such a step is never folded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Landmark {
     #[serde(rename = "last right read")]
@@ -62,6 +73,7 @@ pub enum Landmark {
     Unexplained,
 }
 
+/// Returns the lines of the table, for a terminal of this width.
 pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
     let folded = match detail {
         Detail::Summary => choose_folded(steps),
@@ -87,8 +99,8 @@ pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
     lines
 }
 
-/// Returns the positions of the context steps to hide. Steps with unknown outcomes explain the most
-/// and are kept first, and then the latest steps.
+/// Returns the positions of the context steps to hide. Steps with known outcomes are hidden first,
+/// from the earliest on, because those with unknown outcomes explain the most.
 fn choose_folded(steps: &[Step]) -> BTreeSet<usize> {
     let is_foldable = |at: &usize| steps[*at].is_context && steps[*at].landmark.is_none();
     let mut context = Vec::from_iter((0..steps.len()).filter(is_foldable));
@@ -110,6 +122,7 @@ fn describe_fold(count: usize, unknown: usize) -> String {
     text + "; --verbose has all"
 }
 
+/// The columns that all steps of a table share.
 struct Layout {
     /// True if times are shown in seconds, as they are everywhere for a run.
     has_seconds: bool,
@@ -153,14 +166,19 @@ impl Layout {
         ]
     }
 
+    /// Formats a step. If its cells leave too little room for its text, its indices and times move
+    /// to a line of their own.
     fn lines(&self, step: &Step, width: usize) -> Vec<String> {
+        const WHEN: usize = 2;
+
         let mut cells = self.cells(step);
+        // Seconds are aligned to the right, and all other cells to the left.
         if self.has_seconds {
-            cells[2] = format!("{:>1$}", cells[2], self.widths[2]);
+            cells[WHEN] = format!("{:>1$}", cells[WHEN], self.widths[WHEN]);
         }
-        for (cell, width) in cells.iter_mut().zip(self.widths) {
-            if width > 0 {
-                *cell = format!("{cell:width$}  ");
+        for (cell, column_width) in cells.iter_mut().zip(self.widths) {
+            if column_width > 0 {
+                *cell = format!("{cell:column_width$}  ");
             }
         }
         let needed = format!("  {}", cells.concat()).chars().count() + TEXT_WIDTH_MIN;

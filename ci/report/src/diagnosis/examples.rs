@@ -7,8 +7,9 @@
 //! - `of_proof` is for everything else. It turns the checker's own counterexample into one example.
 //!
 //! The checker can also print its counterexample itself, as a *drawing*. Two flags in `Anomalies`
-//! keep the report from showing both. `are_complete` hides the drawing, and `are_steps_drawn` hides
-//! the steps.
+//! keep the report from showing both. `are_complete` says that the steps suffice, which hides the
+//! drawing. `are_steps_drawn` says that the drawing has all that the steps have, which hides the
+//! steps.
 //!
 //! A [`Scene`] is the history, indexed with its faults and roles. A [`Trail`] is the time in which
 //! the cause of an anomaly is looked for. An operation's `invoked` is the index of its first event,
@@ -32,6 +33,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::trail::Trail;
 use crate::witness::WitnessFields;
 
+/// The kinds of finding, in the order of their examples. The first that occurs gives the headline.
 const WORST_FIRST: [Anomaly; 10] = [
     Anomaly::LostWrite,
     Anomaly::DivergedReplicas,
@@ -52,6 +54,7 @@ const OPERATIONS_MAX: usize = 12;
 /// unclear.
 const FAULTS_COMPARED: usize = 20;
 
+/// The most keys that a sentence lists, before "and others".
 const KEYS_NAMED: usize = 3;
 
 /// Builds a diagnosis with one example for each kind of finding. Returns `None` if there are no
@@ -62,7 +65,7 @@ pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagno
     for anomaly in WORST_FIRST {
         let of_kind = select(findings, &anomaly);
         if let Some(&clearest) = of_kind.iter().min_by_key(|it| obscurity(scene, it)) {
-            examples.push(example(scene, clearest, &of_kind));
+            examples.push(build_example(scene, clearest, &of_kind));
             worst.get_or_insert(clearest);
         }
     }
@@ -102,8 +105,9 @@ fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Fin
     selected
 }
 
-/// Returns a key that sorts the clearest example first. That example has the fewest faults to
-/// choose from, and values that were written once.
+/// Returns a key that sorts the clearest example first. The first criterion is the number of
+/// faults between the write and the wrong read, since each of them is a suspect. The others break
+/// ties.
 fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
     let read = finding.read.operation;
     let (write, is_open_ended) = match finding.cause {
@@ -126,7 +130,12 @@ fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
     )
 }
 
-fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -> Counterexample {
+/// Builds the example for `finding`. Its remarks sum up `of_kind`, all findings of the same kind.
+fn build_example(
+    scene: &Scene<'_>,
+    finding: &Finding<'_>,
+    of_kind: &[&Finding<'_>],
+) -> Counterexample {
     let mut remarks = Vec::from_iter(sentences::describe_premise(finding));
     if finding.anomaly == Anomaly::LostWrite {
         remarks.extend(sentences::describe_losses(scene, of_kind));
@@ -155,6 +164,7 @@ fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -
 
 /// Returns the trail of a finding, from the write that was missed until the wrong read.
 fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
+    // The index of the earliest invocation that belongs to the trail.
     let since = match finding.cause {
         // If an old write was applied twice, reads miss the newer write that it overwrote. The
         // cause lies with the old write, which began earlier. So that trail keeps all the evidence.
@@ -223,9 +233,9 @@ pub fn of_proof(
             wrong_operation = witness.refuted.as_ref().map(|it| it.invoked);
 
             // A user's model can have *eventual* reads, which show the result of background work
-            // such as the update of a cache. Only their trails have `changes`. The evidence is then
-            // a final read, which points to no cause and needs no steps. An imported history gets
-            // them anyway, since they give the lines in its file.
+            // such as the update of a cache. If such a read is wrong, the trail has `changes`. The
+            // proof is then a read at the end of the run, which points to no cause, so it gets no
+            // steps. An imported history gets them anyway, since they give the lines in its file.
             let is_eventual_read = trail.as_ref().is_some_and(|it| it.changes.is_some());
             if !is_eventual_read || scene.history.is_imported() {
                 example.steps = steps_of_order(scene, witness, trail.as_ref());
@@ -248,14 +258,16 @@ pub fn of_proof(
             let invoked = Vec::from_iter(WitnessFields::of(witness).invocations());
             let mut operations =
                 Vec::from_iter(invoked.iter().filter_map(|it| scene.operation(*it)));
-            let drawn = Vec::from_iter(operations.iter().copied().take(OPERATIONS_MAX));
+            // The first few are the proof, and any others are shown as context.
+            let first_few = Vec::from_iter(operations.iter().copied().take(OPERATIONS_MAX));
             operations.sort_by_key(|it| it.invoked);
             operations.dedup_by_key(|it| it.invoked);
 
             let trail = Trail::of_operations(scene.history, &operations);
             example.steps =
-                timeline::steps_with_context(scene, &drawn, &operations, trail.as_ref());
-            if witness.get("transactions").is_some() {
+                timeline::steps_with_context(scene, &first_few, &operations, trail.as_ref());
+            let is_of_transactions = witness.get("transactions").is_some();
+            if is_of_transactions {
                 number_transactions(&mut example.steps, &invoked);
             } else {
                 let has_nodes = example.steps.iter().any(|it| it.node.is_some());
@@ -294,35 +306,36 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     }
     proof.extend(witness.failed_writer.as_ref().and_then(find));
 
-    match wrong {
-        Some(wrong) if witness.spec.is_register() => story::steps(scene, &proof, wrong, trail),
-        _ => {
-            let optional = witness.optional.iter().filter_map(find);
-            match witness.spec.model() {
-                // With a user's model, nearly all operations are optional, so leave them out.
-                Some(_) => {}
-                // A built-in object may need them. For a lock they are the releases, without which
-                // the rest makes no sense.
-                None if witness.optional.len() <= OPERATIONS_MAX => proof.extend(optional),
-                None => context.extend(optional),
-            }
-            // The checker leaves `needed` empty if the operations were too many, or it reached a
-            // limit.
-            if witness.needed.is_empty() {
-                context.extend(witness.steps.iter().filter_map(|it| find(&it.operation)));
-            }
-
-            let mut steps = timeline::steps_with_context(scene, &proof, &context, trail);
-            if let Some(step) = wrong.and_then(|wrong| {
-                steps
-                    .iter_mut()
-                    .find(|it| it.invoked == Some(wrong.invoked))
-            }) {
-                step.landmark = Some(Landmark::Unexplained);
-            }
-            steps
-        }
+    if let Some(wrong) = wrong
+        && witness.spec.is_register()
+    {
+        return story::steps(scene, &proof, wrong, trail);
     }
+
+    let optional = witness.optional.iter().filter_map(find);
+    match witness.spec.model() {
+        // With a user's model, nearly all operations are optional, so leave them out.
+        Some(_) => {}
+        // A built-in object may need them. For a lock they are the releases, without which the rest
+        // makes no sense.
+        None if witness.optional.len() <= OPERATIONS_MAX => proof.extend(optional),
+        None => context.extend(optional),
+    }
+    // The checker leaves `needed` empty if the operations were too many, or it reached a limit.
+    // Show the end of the longest partial order instead.
+    if witness.needed.is_empty() {
+        context.extend(witness.steps.iter().filter_map(|it| find(&it.operation)));
+    }
+
+    let mut steps = timeline::steps_with_context(scene, &proof, &context, trail);
+    if let Some(wrong) = wrong
+        && let Some(step) = steps
+            .iter_mut()
+            .find(|it| it.invoked == Some(wrong.invoked))
+    {
+        step.landmark = Some(Landmark::Unexplained);
+    }
+    steps
 }
 
 /// Shortens the reads of an example to the elements that the proof needs. A read may return
@@ -356,7 +369,8 @@ fn narrow_reads(example: &mut Counterexample, witness: &Witness) {
     }
 }
 
-/// Gives each transaction the name that it has in the drawing.
+/// Gives each transaction the name that it has in the drawing: T1 for the first in `invoked`, and
+/// so on.
 fn number_transactions(steps: &mut [Step], invoked: &[u64]) {
     let numbers = BTreeMap::from_iter(invoked.iter().zip(1..));
     for step in steps {

@@ -17,6 +17,7 @@ use super::{Diagnosis, timeline};
 use crate::trail::{Span, TimedFault, Trail};
 use crate::witness::WitnessFields;
 
+/// The most faults that the sentence names.
 const FAULTS_NAMED: usize = 2;
 
 /// The time by which a job may outlast a later one, since workers run several jobs at once.
@@ -38,9 +39,9 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
     // Name the first faults while the job was under way, or else the last one before it.
     let under_way = time_under_way(scene.history, submit);
     let faults = TimedFault::all_of_history(scene.history);
-    let earlier = faults.iter().filter(|it| it.time.start <= under_way.end);
+    let early_enough = faults.iter().filter(|it| it.time.start <= under_way.end);
     let mut named = Vec::from_iter(
-        earlier
+        early_enough
             .clone()
             .filter(|it| it.time.end >= under_way.start)
             .take(FAULTS_NAMED),
@@ -48,7 +49,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
     let mut opening = "While it was under way";
     if named.is_empty() {
         opening = "Before it was submitted";
-        named.extend(earlier.max_by_key(|it| it.time.end));
+        named.extend(early_enough.max_by_key(|it| it.time.end));
     }
     let (Some(first), Some(last)) = (named.first(), named.last()) else {
         return;
@@ -61,7 +62,8 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
 
     // The trail is the time in which the report looks for the cause. It runs from the submission to
     // the end of the named faults, but no longer than the job was under way. For an earlier fault,
-    // it runs from that fault's end to the submission.
+    // it runs from that fault's end to the submission. `Trail::before` moves the start back if the
+    // trail is very short.
     let from = under_way.start.min(first.time.end);
     let until = under_way.end.min(last.time.end).max(under_way.start);
     let trail = Trail::before(Duration::from_nanos(from)..Duration::from_nanos(until));

@@ -2,10 +2,11 @@
 //! report can name a lost write or a stale read. `docs/reference/verdicts.md` lists the kinds of
 //! anomaly. `find` takes these steps:
 //!
-//! 1. `sort_reads` finds each read that is wrong in any order. A value that nobody wrote, that only
-//!    a failed write had, or that was written only later is a `Finding` at once.
-//! 2. The other wrong reads returned an old value. They are grouped by the write that they lack,
-//!    into a `Miss`.
+//! 1. `group_wrong_reads` finds each read that no order of the operations could explain. If nobody
+//!    wrote its value, only a failed write had it, or it was written only later, the read is a
+//!    `Finding` at once.
+//! 2. The other wrong reads returned an old value. All reads that lack the same write form one
+//!    `Miss`.
 //! 3. `find_divergence` compares the last reads of different nodes.
 //! 4. Each miss is classified, in the light of the store's `Habits` on all keys. For example, a
 //!    store whose replicas lag on one key may also lag on another, and need not have lost the write
@@ -30,8 +31,8 @@ pub struct Finding<'a> {
     pub cause: Cause<'a>,
     /// The operations that the report must show to prove the anomaly.
     pub evidence: Vec<&'a Operation>,
-    /// True if the value of the read has at most one possible source, which makes a clearer
-    /// example.
+    /// True if at most one write can have supplied the value of the read. The report prefers such
+    /// a finding as its example, because it is easier to follow.
     pub is_plain: bool,
     /// The causes that the history leaves open, if it proves none.
     pub suspects: Vec<Suspect>,
@@ -79,7 +80,7 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     let mut findings = Vec::new();
     let mut misses = Vec::new();
     for register in &registers {
-        let mut of_key = sort_reads(register, &mut findings);
+        let mut of_key = group_wrong_reads(register, &mut findings);
         if let Some(divergence) = find_divergence(scene, register) {
             // One of the diverged nodes lacks the last write. Do not report that a second time, as
             // a stale read. But if all nodes lack it, the write may be lost, which is a worse
@@ -104,10 +105,15 @@ pub fn find_lasting_lacks<'a>(
     keys: &BTreeSet<Option<&Value>>,
 ) -> Vec<Finding<'a>> {
     let registers = scene.registers(keys);
-    let mut others = Vec::new();
-    let misses = Vec::from_iter(registers.iter().flat_map(|it| sort_reads(it, &mut others)));
+    // The other anomalies are not reported here, but they show the store's habits.
+    let mut other_findings = Vec::new();
+    let misses = Vec::from_iter(
+        registers
+            .iter()
+            .flat_map(|it| group_wrong_reads(it, &mut other_findings)),
+    );
 
-    let habits = Habits::of(scene, &misses, &others);
+    let habits = Habits::of(scene, &misses, &other_findings);
     misses
         .iter()
         .filter_map(|it| it.find_lasting_lack(scene, &habits))
@@ -116,30 +122,26 @@ pub fn find_lasting_lacks<'a>(
 
 /// Returns the stale reads, grouped by the write that they missed. Adds the other wrong reads to
 /// `findings`.
-fn sort_reads<'r, 'a>(
+fn group_wrong_reads<'r, 'a>(
     register: &'r Register<'a>,
     findings: &mut Vec<Finding<'a>>,
 ) -> Vec<Miss<'r, 'a>> {
     // The stale reads, by the position of the write that they missed.
     let mut stale: BTreeMap<usize, Vec<Read<'a>>> = BTreeMap::new();
-    // The other reads, by the invocation of the write that they returned. They show that a missed
-    // write still existed.
+    // The reads that may be right, by the invocation of the write that they returned. They show
+    // when a missed write still existed.
     let mut sightings: BTreeMap<u64, Vec<Read<'a>>> = BTreeMap::new();
     for &read in &register.reads {
         let mut add = |anomaly, cause, write: Option<&'a Operation>| {
+            // A cas may have ignored its condition, so it does not prove that it saw the value.
+            let is_cas = !is_read(read.operation);
             let mut suspects = Vec::new();
-            // `is_read` is false for a cas.
-            if !is_read(read.operation) && anomaly == Anomaly::FailedWrite {
+            if is_cas && anomaly == Anomaly::FailedWrite {
                 suspects = vec![Suspect::IgnoredCondition, Suspect::FailedWrite];
             }
             let evidence = write.into_iter().chain([read.operation]).collect();
             findings.push(Finding {
-                // A cas may have ignored its condition, so it does not prove that it saw the value.
-                anomaly: if is_read(read.operation) {
-                    anomaly
-                } else {
-                    Anomaly::WrongCas
-                },
+                anomaly: if is_cas { Anomaly::WrongCas } else { anomaly },
                 read,
                 cause,
                 evidence,
@@ -183,56 +185,61 @@ fn sort_reads<'r, 'a>(
 }
 
 /// Finds two nodes whose last reads differ, although each had the time to catch up.
+///
+/// The two reads, `earlier` and `later`, come one after the other. So they prove that the nodes
+/// differ only if the store's value cannot have changed between them. It can change in two ways,
+/// and the function rules out both: a write takes effect late, or the whole store goes back.
 fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Finding<'a>> {
     let last_write = register
         .writes
         .iter()
         .max_by_key(|it| scene.time_of(it.operation).end)?;
-    let written = scene.time_of(last_write.operation).end;
+    let last_write_ended = scene.time_of(last_write.operation).end;
 
     let mut last_reads = last_by_node(scene, &register.reads);
     last_reads.retain(|read| {
         // Keep the reads that came long enough after the last write, and after any fault.
-        scene.has_rested(read.operation, written) && !scene.may_be_under_fault(read.operation)
+        scene.has_rested(read.operation, last_write_ended)
+            && !scene.may_be_under_fault(read.operation)
     });
     let later = *last_reads.last()?;
     let earlier = *last_reads.iter().rfind(|it| it.value != later.value)?;
 
-    // The two nodes need not differ if the value changed between their reads. One way is a write of
-    // unknown outcome, which may take effect at any time. So both values must be known to have been
-    // written before the earlier read.
-    let began = earlier.operation.invoked;
+    // A write of unknown outcome may take effect at any time. So both values must be known to have
+    // been written before the earlier read.
+    let earlier_invoked = earlier.operation.invoked;
     let sources = Vec::from_iter(
         [earlier, later]
             .iter()
             .filter_map(|it| register.source_of(it)),
     );
-    if sources.iter().any(|it| it.effective_by() > began) {
+    if sources.iter().any(|it| it.effective_by() > earlier_invoked) {
         return None;
     }
 
-    // The other way is that the whole store went back to an old value, by a loss or a repeated
-    // write:
+    // The whole store may have gone back to an old value, by a loss or a repeated write:
     //
     //     write 2      ok
     //     read at n1   2    `earlier`, right
     //     read at n2   1    `later`, wrong; perhaps n1 would return 1 by now too
     //
-    // That is ruled out if 1 had been read between the write and `earlier`, or if the last reads
-    // are known to show the final state.
+    // That is ruled out if 1 had also been read between the write and `earlier`, so that both
+    // values were being served. It is also ruled out if the last reads are known to show the final
+    // state (`ends_at_rest`).
     let was_old_value_read_before = register.reads.iter().any(|it| {
         it.value == later.value
             && it.operation.invoked > end_of(last_write.operation)
-            && end_of(it.operation) < began
+            && end_of(it.operation) < earlier_invoked
     });
     let may_have_changed_between = !was_old_value_read_before && !scene.ends_at_rest;
-    let has_gone_back = register.refute(&earlier).is_none() && register.refute(&later).is_some();
-    if has_gone_back && may_have_changed_between {
+    let is_wrong = |read: &Read<'_>| register.refute(read).is_some();
+    let is_only_later_wrong = !is_wrong(&earlier) && is_wrong(&later);
+    if is_only_later_wrong && may_have_changed_between {
         return None;
     }
 
     let mut evidence = vec![last_write.operation, earlier.operation, later.operation];
-    evidence.extend(sources.iter().flat_map(|it| proof_of(it, began)));
+    evidence.extend(sources.iter().flat_map(|it| proof_of(it, earlier_invoked)));
     Some(Finding {
         anomaly: Anomaly::DivergedReplicas,
         read: later,

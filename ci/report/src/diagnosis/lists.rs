@@ -1,5 +1,9 @@
-//! Finds appends in transactions that were lost or applied twice. A checker of isolation sees a
-//! loss only as a cycle, which may lead through many innocent transactions.
+//! Finds appends in transactions that were lost or applied twice, for the report on an invalid
+//! history. A checker of isolation sees a loss only as a cycle, which may lead through many
+//! innocent transactions. Two transactions are easier to understand: one appends 7 to a list, and
+//! the last read of that list lacks 7, or has it twice.
+//!
+//! `invoked` and `end_of` are positions among the history's events. `time_of` gives nanoseconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +33,8 @@ struct WrongAppend<'a> {
     key: &'a Value,
     element: &'a Value,
     append: &'a Operation,
-    /// The first read that has the element twice, or the first of the final reads in a row that
-    /// lack it.
+    /// The read that shows the problem first. For a doubled element, that is the first read with
+    /// both copies. For a lost one, it is the read from which on no read has the element.
     read: &'a Operation,
 }
 
@@ -50,18 +54,19 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
             .filter_map(|(key, list)| list.find_doubled(key)),
     );
 
+    // The worse anomaly comes first.
     let kinds = [(Anomaly::LostWrite, lost), (Anomaly::AppliedTwice, doubled)];
     let found = kinds
         .into_iter()
-        .filter_map(|(anomaly, all)| example(scene, anomaly, &all));
+        .filter_map(|(anomaly, wrong_appends)| example(scene, anomaly, &wrong_appends));
     let (examples, trails): (Vec<_>, Vec<_>) = found.unzip();
     let Some(worst) = examples.first() else {
         return;
     };
 
-    // The headline is the sentence about the worst anomaly. These three say no more than the
-    // examples do, so the examples take their place. The trail, the time in which the cause is
-    // looked for, must match the new headline.
+    // The headline is the report's sentence about the worst anomaly. If it is of one of the kinds
+    // below, it says no more than the new examples, so they replace it and its examples. The trail,
+    // the span of time in which the report looks for the cause, must match the new headline.
     let is_headline_vague = matches!(
         diagnosis.headline.kind,
         FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DirtyWrite | Anomaly::DuplicateElement)
@@ -76,6 +81,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
     diagnosis.anomalies.examples.extend(examples);
 }
 
+/// Groups the appends and reads of all transactions by key. Only a committed one has valid reads.
 fn collect<'a>(scene: &'a Scene<'_>) -> BTreeMap<&'a Value, List<'a>> {
     let mut lists: BTreeMap<_, List<'a>> = BTreeMap::new();
     for txn in scene.operations.iter().filter(|it| it.f == TXN) {
@@ -103,11 +109,13 @@ impl<'a> List<'a> {
     /// not just stale. There are two ways to know that:
     ///
     /// 1. The read has an element that was appended after the missing one was acknowledged.
-    /// 2. Only one node serves, and it has had time to catch up. The read came after all writes,
-    ///    outside any fault, and more than `CATCH_UP_TIME` after the append.
+    /// 2. Only one node has ever served, so the read did not go to another, lagging replica. That
+    ///    node has also had time to catch up: the read came after all writes, outside any fault,
+    ///    and more than `CATCH_UP_TIME` after the append.
     fn find_lost(&self, scene: &Scene<'_>, key: &'a Value) -> Option<WrongAppend<'a>> {
         let &(last_read, elements) = self.reads.last()?;
-        // If an earlier read extends the last one, the last may just be stale.
+        // An earlier read may have returned [1, 2, 3], and the last one [1, 2]. That looks like an
+        // old state of the same list, so report no loss at all.
         if self
             .reads
             .iter()
@@ -121,7 +129,7 @@ impl<'a> List<'a> {
             .iter()
             .filter_map(|it| self.appends.get(it)?.first());
         // A transaction always sees its own append, so that does not show that its read is current.
-        let newest = appends_of_present
+        let newest_append_seen = appends_of_present
             .filter(|it| it.invoked != last_read.invoked)
             .map(|it| it.invoked)
             .max();
@@ -131,7 +139,7 @@ impl<'a> List<'a> {
             && scene.faults_during(read_time.clone()).next().is_none();
         let (element, appends) = self.appends.iter().find(|(element, appends)| {
             let append = appends[0];
-            let has_later_element = newest > Some(end_of(append));
+            let has_later_element = newest_append_seen > Some(end_of(append));
             let has_caught_up = is_store_quiet
                 && scene.time_of(append).end + (CATCH_UP_TIME.as_nanos() as u64) < read_time.start
                 && scene.servers.len() == 1;
@@ -142,11 +150,10 @@ impl<'a> List<'a> {
         })?;
 
         let append = appends[0];
-        let lacking = self
-            .reads
-            .iter()
-            .rev()
-            .take_while(|(read, all)| read.invoked > end_of(append) && !all.contains(element));
+        let lacking =
+            self.reads.iter().rev().take_while(|(read, list)| {
+                read.invoked > end_of(append) && !list.contains(element)
+            });
         Some(WrongAppend {
             key,
             element,
@@ -159,10 +166,11 @@ impl<'a> List<'a> {
     fn find_doubled(&self, key: &'a Value) -> Option<WrongAppend<'a>> {
         let mut seen = BTreeSet::new();
         let mut repeated = self.reads.last()?.1.iter().filter(|it| !seen.insert(*it));
-        let element = repeated.find(|it| self.appends.get(it).is_some_and(|all| all.len() == 1))?;
+        let element =
+            repeated.find(|it| self.appends.get(it).is_some_and(|txns| txns.len() == 1))?;
 
-        let has_it_twice = |all: &[Value]| all.iter().filter(|it| *it == element).count() > 1;
-        let (read, _) = self.reads.iter().find(|(_, all)| has_it_twice(all))?;
+        let has_it_twice = |list: &[Value]| list.iter().filter(|it| *it == element).count() > 1;
+        let (read, _) = self.reads.iter().find(|(_, list)| has_it_twice(list))?;
         Some(WrongAppend {
             key,
             element,
@@ -172,14 +180,14 @@ impl<'a> List<'a> {
     }
 }
 
-/// Builds an example from `all`, which has one append for each key. Chooses the append that was
-/// read soonest, since it has met the fewest faults.
+/// Builds an example from `wrong_appends`, which has one append for each key. Chooses the append
+/// that was read soonest, since it has met the fewest faults.
 fn example(
     scene: &Scene<'_>,
     anomaly: Anomaly,
-    all: &[WrongAppend<'_>],
+    wrong_appends: &[WrongAppend<'_>],
 ) -> Option<(Counterexample, Trail)> {
-    let wrong = all
+    let wrong = wrong_appends
         .iter()
         .min_by_key(|it| it.read.invoked.saturating_sub(it.append.invoked))?;
     let (key, element) = (name_key(Some(wrong.key)), brief(wrong.element));
@@ -205,7 +213,7 @@ fn example(
     let example = Counterexample {
         says: format!("{anomaly}: a transaction appended {element} to {key} {details}."),
         kind: FailureKind::Anomaly(anomaly),
-        keys: Some(all.len()),
+        keys: Some(wrong_appends.len()),
         steps,
         remarks: Vec::new(),
     };

@@ -2,10 +2,18 @@
 //! as "two clients hold the lock at once". If none is certain, the report only says that no order
 //! exists.
 //!
-//! The input is the checker's counterexample, a `Witness`. It is about one `key`, and the history
-//! up to the event `prefix.last`. Its `refuted` is the operation that no order explains.
-//! `never_written` is true if that returned a value which nobody had written by then, and
-//! `failed_writer` is a failed operation that would have.
+//! The entry point is `explain_order`; the histories of etcd's robustness tests have their own.
+//! The input is the history (`Scene`) and the checker's counterexample, a `Witness`:
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `key` | the object |
+//! | `prefix.last` | the index of the event at which the violation is complete |
+//! | `refuted` | the operation that no order explains |
+//! | `never_written` | true if `refuted` returned a value that nobody had written by then |
+//! | `failed_writer` | a failed operation that would have written that value |
+//!
+//! Throughout, `on_key` has the operations on that object that began up to `prefix.last`.
 
 use std::collections::BTreeSet;
 
@@ -88,10 +96,10 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
         // Registers are classified elsewhere.
         Spec::Register | Spec::CasRegister | Spec::Kv => None,
         _ if witness.never_written => {
-            let whose = other_key_hint(all, refuted, answer, names);
+            let hint = other_key_hint(all, refuted, answer, names);
             Some(with_details(
                 Anomaly::UnaddedValue,
-                format!("a {f} returned {value}{whose}"),
+                format!("a {f} returned {value}{hint}"),
             ))
         }
         Spec::Queue | Spec::Stack | Spec::Deque | Spec::PriorityQueue
@@ -104,11 +112,12 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
                 )
             })
         }
+        // A refused release shows a lost lock if the same process has just acquired it.
         Spec::OwnedMutex if refuted.f == "release" && *answer == Value::Bool(false) => {
-            let is_before =
+            let is_earlier_of_process =
                 |it: &&&Operation| it.process == refuted.process && it.invoked < refuted.invoked;
-            let before = on_key.iter().rfind(is_before)?;
-            is_acquired(before).then(|| {
+            let previous = on_key.iter().rfind(is_earlier_of_process)?;
+            is_acquired(previous).then(|| {
                 let (process, lock) = (names.label(refuted.process), name_object(witness, "lock"));
                 with_details(
                     Anomaly::LostLock,
@@ -154,7 +163,7 @@ fn name_object(witness: &Witness, what: &str) -> String {
 /// Returns whether the value `answer`, which `refuted` returned, was taken out of a queue more
 /// often than it can have been put in.
 fn is_taken_too_often(on_key: &[&Operation], refuted: &Operation, answer: &Value) -> bool {
-    // An operation that takes a value out has no argument.
+    // An operation takes the value out if it has no argument, and returns the same as `refuted`.
     let takes_it = |it: &&&Operation| {
         it.outcome == refuted.outcome && !it.f.starts_with("peek") && it.argument == Value::Null
     };
@@ -193,23 +202,27 @@ fn explain_count(on_key: &[&Operation], read: &Operation, counter: &str) -> Opti
     if !reads.contains(&read) || others.iter().any(|it| it.f != "increment") {
         return None;
     }
-    let count = |counts: &dyn Fn(&&&Operation) -> bool| others.iter().filter(counts).count() as i64;
-    let is_done = |it: &Operation| matches!(it.outcome, Outcome::Ok(_));
-    let done = count(&|it| is_done(it) && it.completed < Some(read.invoked));
-    let begun = count(&|it| it.outcome != Outcome::Fail && Some(it.invoked) < read.completed);
+
+    // The read must include the increments that succeeded before it began. It may include all that
+    // began before it ended, unless they failed.
+    let is_required = |it: &&&Operation| {
+        matches!(it.outcome, Outcome::Ok(_)) && it.completed < Some(read.invoked)
+    };
+    let is_possible =
+        |it: &&&Operation| it.outcome != Outcome::Fail && Some(it.invoked) < read.completed;
+    let least = others.iter().filter(is_required).count() as i64;
+    let most = others.iter().filter(is_possible).count() as i64;
+
     let times = |count| match count {
         1 => "once".to_owned(),
         _ => format!("{count} times"),
     };
     let (anomaly, bound) = match found {
-        _ if found < done => (
+        _ if found < least => (
             Anomaly::LostIncrements,
-            format!("{} when the read began", times(done)),
+            format!("{} when the read began", times(least)),
         ),
-        _ if found > begun => (
-            Anomaly::ExtraIncrements,
-            format!("{} at most", times(begun)),
-        ),
+        _ if found > most => (Anomaly::ExtraIncrements, format!("{} at most", times(most))),
         _ => return None,
     };
     let details = format!("{counter} had been incremented {bound}, and the read returned {found}");
@@ -221,27 +234,24 @@ fn is_acquired(operation: &Operation) -> bool {
         && matches!(&operation.outcome, Outcome::Ok(answer) if *answer != Value::Bool(false))
 }
 
-/// Returns the process that held a lock while `second` acquired it, and had not begun to release
-/// it. `last` is the index of the event at which the violation is complete. If the lock `is_owned`,
+/// Returns the process that certainly held a lock when the operation `taker` acquired it. That is
+/// the last other process to acquire it, unless some release may have freed it since.
+///
+/// `last` is the index of the event at which the violation is complete. If the lock `is_owned`,
 /// only its holder can release it.
-fn lock_holder(
-    on_key: &[&Operation],
-    second: &Operation,
-    last: u64,
-    is_owned: bool,
-) -> Option<u64> {
-    let is_first = |it: &&&Operation| {
-        it.process != second.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
+fn lock_holder(on_key: &[&Operation], taker: &Operation, last: u64, is_owned: bool) -> Option<u64> {
+    let is_acquired_by_other = |it: &&&Operation| {
+        it.process != taker.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
     };
-    let first = on_key.iter().filter(is_first);
-    let first = first.max_by_key(|it| it.completed)?;
+    let others = on_key.iter().filter(is_acquired_by_other);
+    let holder = others.max_by_key(|it| it.completed)?;
     let may_free = |it: &&Operation| {
         it.f == "release"
-            && (it.process == first.process || !is_owned)
+            && (it.process == holder.process || !is_owned)
             && it.outcome != Outcome::Fail
-            && it.completed.is_none_or(|at| at > first.invoked)
+            && it.completed.is_none_or(|at| at > holder.invoked)
     };
-    (is_acquired(second) && !on_key.iter().any(may_free)).then_some(first.process)
+    (is_acquired(taker) && !on_key.iter().any(may_free)).then_some(holder.process)
 }
 
 /// Returns an element that was added, never removed, and is missing from a read.

@@ -29,9 +29,9 @@ pub struct Register<'a> {
     pub writes: Vec<Write<'a>>,
     /// The reads, in the order of their invocations. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    /// The failed writes of each value, in the order of their invocations. An entry has one write's
-    /// invocation, and the write that ended last among it and the earlier ones. That one is the
-    /// likeliest source of a later read.
+    /// For each value, an entry for each of its failed writes, in the order of their invocations.
+    /// The entry has that invocation, and the failed write that ended last of those invoked so far.
+    /// If a later read returns the value, that write is its likeliest source.
     failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
 
     // Each of these indexes answers one question for any event:
@@ -74,9 +74,11 @@ pub enum Misread<'a> {
     Stale(usize),
 }
 
-/// Finds the write with the highest rank among those before an event. Each entry is an event of
-/// some write, with the position in `writes` of the best write up to that event. The entries are
-/// sorted by event.
+/// Finds the write with the highest rank among those before an event, by binary search.
+///
+/// Each write has an entry, with one of its events, such as its invocation. The entries are sorted
+/// by these events. Each also has the position in `writes` of the best write up to there. So the
+/// ranks 5, 9 and 7 give entries that point to the first write, the second, and the second again.
 #[derive(Default)]
 struct RunningMax(Vec<(u64, usize)>);
 
@@ -84,10 +86,10 @@ impl RunningMax {
     /// Takes one entry for each write: its event, and its position.
     fn new(mut entries: Vec<(u64, usize)>, rank: impl Fn(usize) -> u64) -> RunningMax {
         entries.sort_unstable();
-        for place in 1..entries.len() {
-            let best = entries[place - 1].1;
-            if rank(best) > rank(entries[place].1) {
-                entries[place].1 = best;
+        for index in 1..entries.len() {
+            let ((_, best_so_far), (event, write)) = (entries[index - 1], entries[index]);
+            if rank(best_so_far) > rank(write) {
+                entries[index] = (event, best_so_far);
             }
         }
         RunningMax(entries)
@@ -98,7 +100,8 @@ impl RunningMax {
     }
 
     fn best_before(&self, event: u64) -> Option<usize> {
-        Some(self.0[self.count_before(event).checked_sub(1)?].1)
+        let (_, best) = self.0[self.count_before(event).checked_sub(1)?];
+        Some(best)
     }
 }
 
@@ -162,6 +165,7 @@ impl<'a> Register<'a> {
         Some(register)
     }
 
+    /// Adds an operation as a read, a write or both. Returns `None` if it is not one of a register.
     fn add(&mut self, operation: &'a Operation, nil: Nil) -> Option<()> {
         let initial = self.initial;
         let meaning_of = |value: &'a Value| match (value, nil) {
@@ -265,7 +269,8 @@ impl<'a> Register<'a> {
             .best_before(end_of(read.operation))
     }
 
-    /// Returns the latest write that a read can have returned.
+    /// Returns a read's latest possible source: of the writes of its value that began before it
+    /// ended, the one that can have taken effect last.
     pub fn source_of(&self, read: &Read<'_>) -> Option<Write<'a>> {
         Some(self.writes[self.source_position(read)?])
     }
@@ -300,6 +305,7 @@ impl<'a> Register<'a> {
         let is_newer = |position: &usize| {
             source.is_none_or(|it| it.effective_by() < self.writes[*position].operation.invoked)
         };
+        // Try the acknowledged writes first, because their times need no read as proof.
         let latest =
             [&self.acknowledged, &self.effective].map(|it| it.best_before(read.operation.invoked));
         latest
@@ -321,7 +327,11 @@ impl<'a> Register<'a> {
             return Misread::Failed(write);
         }
         match self.sources.get(read.value) {
-            Some(RunningMax(later)) => Misread::Future(self.writes[later[0].1].operation),
+            // The value has writes, but all of them began after the read had ended.
+            Some(RunningMax(later)) => {
+                let (_, first_write) = later[0];
+                Misread::Future(self.writes[first_write].operation)
+            }
             None => Misread::Unwritten,
         }
     }

@@ -32,9 +32,9 @@ pub struct Scene<'a> {
     /// The nodes that have served an operation, each with `true` if it still serves at the end. A
     /// node stops serving when it refuses a read, or redirects a client.
     pub servers: BTreeMap<&'a str, bool>,
-    /// For each of these nodes, the index of the event that invoked its last success, and the same
-    /// for its last acknowledged write.
+    /// For each of these nodes, the index of the event that invoked its last success.
     last_success_events: BTreeMap<&'a str, u64>,
+    /// For each node, the index of the event that invoked its last acknowledged write.
     last_write_events: BTreeMap<&'a str, u64>,
     /// The time, in nanoseconds, at which the last operation other than a read ended.
     pub last_write: u64,
@@ -93,6 +93,7 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// Updates the last write, and which nodes serve. Takes the operations in their order.
     fn add_to_indexes(&mut self, operation: &Operation) {
         if !is_read(operation) {
             self.last_write = self.last_write.max(self.time_of(operation).end);
@@ -102,15 +103,12 @@ impl<'a> Scene<'a> {
             return;
         };
         if let Outcome::Ok(_) = operation.outcome {
-            // A node that has redirected its client does not serve. Without a redirect, `asked` is
-            // `node`, which is marked as serving again below.
-            if let Some(asked) = self
+            // If another node was asked, that one has redirected the client, and so does not serve.
+            let asked = self
                 .event(operation.invoked)
-                .and_then(|it| it.node.as_deref())
-            {
-                self.servers
-                    .entry(asked)
-                    .and_modify(|serves| *serves = false);
+                .and_then(|it| it.node.as_deref());
+            if let Some(redirecting) = asked.filter(|asked| *asked != node) {
+                self.note_not_serving(redirecting);
             }
             self.servers.insert(node, true);
             self.last_success_events.insert(node, operation.invoked);
@@ -118,10 +116,15 @@ impl<'a> Scene<'a> {
                 self.last_write_events.insert(node, operation.invoked);
             }
         } else if operation.outcome == Outcome::Fail && is_read(operation) {
-            self.servers
-                .entry(node)
-                .and_modify(|serves| *serves = false);
+            self.note_not_serving(node);
         }
+    }
+
+    /// Notes that a node has stopped serving. A node that has never served stays unlisted.
+    fn note_not_serving(&mut self, node: &'a str) {
+        self.servers
+            .entry(node)
+            .and_modify(|serves| *serves = false);
     }
 
     pub fn operation(&self, invoked: u64) -> Option<&Operation> {
@@ -154,6 +157,7 @@ impl<'a> Scene<'a> {
         is_value_known && self.examines(read)
     }
 
+    /// Returns whether a read may be reported as wrong. The background of an excerpt may not.
     fn examines(&self, read: &Operation) -> bool {
         self.scope
             .is_none_or(|it| !it.background.contains(&read.invoked))
@@ -203,6 +207,7 @@ impl<'a> Scene<'a> {
         has_no_known_end || self.time_of(read).start < last.time.end
     }
 
+    /// Returns whether the node's service seems to have several shards, each with its own leader.
     pub fn has_shards(&self, node: &str) -> bool {
         self.roles.has_shards(node)
     }
@@ -221,14 +226,17 @@ impl<'a> Scene<'a> {
         self.roles.during(self.node_of(operation)?, &time_ms)
     }
 
+    /// Returns the faults that overlap this span of time.
     pub fn faults_during(&self, time: Span) -> impl Iterator<Item = &TimedFault> {
+        // Skip the first faults, as far as all of them had ended before the span.
         let later = &self.faults[self.healed_by.partition_point(|end| *end < time.start)..];
         let begun = later.iter().take_while(move |it| it.time.start <= time.end);
         begun.filter(move |it| it.time.end >= time.start)
     }
 
-    /// Returns whether a node has had the time to catch up before a read. That needs
-    /// `CATCH_UP_TIME` without a fault since the time `written`.
+    /// Returns whether a node has had the time to catch up with a write before a read. The write
+    /// ended at the time `written`. The read must begin more than `CATCH_UP_TIME` later, and no
+    /// fault may be in place during the read, or in the `CATCH_UP_TIME` before it.
     pub fn has_rested(&self, read: &Operation, written: u64) -> bool {
         let time = self.time_of(read);
         let rest = time.start.saturating_sub(CATCH_UP_TIME.as_nanos() as u64)..time.end;

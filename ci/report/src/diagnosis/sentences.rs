@@ -1,4 +1,14 @@
-//! The anomalies of registers in words. Each value in a sentence is also in its counterexample.
+//! Puts an anomaly of a register into words, for the report of a history that is not linearizable.
+//!
+//! The input is a `Finding`: one wrong read, with the `Cause`, which is the operation that the read
+//! contradicts. A successful cas counts as a read of the value that it expected. The report shows
+//! the operations of the finding as a counterexample, with these texts:
+//!
+//! - `describe` gives the headline: "A stale read: key 1 held 23 before the read began, and the
+//!   read returned 18." Each value in it is also in the counterexample.
+//! - `describe_premise` adds the fact that these operations cannot show: "No other write of 18 came
+//!   in between, or was pending."
+//! - `describe_losses` adds a pattern among many lost writes: "Each loss followed a power loss."
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,13 +33,12 @@ const PATTERN_MIN: usize = 4;
 /// thousands of them.
 const CRASHES_COUNTED: usize = 100;
 
-/// Returns the sentence about a finding, which is one occurrence of an anomaly. `scene` is the
-/// indexed history.
+/// Returns the headline of a finding. `scene` is the history, indexed for look-ups.
 pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     let read = finding.read.operation;
     let key = name_key(read.key.as_ref());
     let value = brief(finding.read.value);
-    let (f, returned) = if is_read(read) {
+    let (read_or_cas, returned) = if is_read(read) {
         ("read", "returned")
     } else {
         ("cas", "succeeded on")
@@ -38,17 +47,17 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     let details = match finding.cause {
         Cause::NoWrite => {
             let hint = other_key_hint(&scene.operations, read, finding.read.value, scene.names);
-            format!("a {f} of {key} {returned} {value}{hint}")
+            format!("a {read_or_cas} of {key} {returned} {value}{hint}")
         }
         Cause::FailedWrite(write) => {
             format!(
-                "the {} of {value} to {key} failed, and a {f} {returned} it",
+                "the {} of {value} to {key} failed, and a {read_or_cas} {returned} it",
                 write.f
             )
         }
         Cause::LaterWrite(write) => {
             format!(
-                "a {f} {returned} {value} before the {} of that value began",
+                "a {read_or_cas} {returned} {value} before the {} of that value began",
                 write.f
             )
         }
@@ -69,7 +78,8 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     )
 }
 
-/// Returns a sentence about the possible causes, with a space before it. Empty if there are none.
+/// Returns a sentence about the *suspects*: the bugs that could explain the finding, if the history
+/// proves none of them. The sentence has a space before it, and is empty without suspects.
 fn describe_suspects(finding: &Finding<'_>) -> String {
     let value = brief(finding.read.value);
     let mut causes = Vec::from_iter(finding.suspects.iter().map(|suspect| match suspect {
@@ -86,6 +96,8 @@ fn describe_suspects(finding: &Finding<'_>) -> String {
     }
 }
 
+/// Describes a read that returned an `old` value, although `write` had replaced it with a `new`
+/// one. `fate` says whether later reads saw the new value.
 fn describe_miss(scene: &Scene<'_>, finding: &Finding<'_>, write: Write<'_>, fate: Fate) -> String {
     let read = finding.read.operation;
     let key = name_key(read.key.as_ref());
@@ -129,7 +141,8 @@ pub fn name_key(key: Option<&Value>) -> String {
     key.map_or_else(|| "the key".to_owned(), |key| format!("key {}", brief(key)))
 }
 
-/// Describes the part of a proof that no listed operation shows: the absence of other writes.
+/// Describes the fact on which a finding rests, but which its counterexample cannot show. Usually
+/// that is the absence of another write, which would have made the read correct.
 pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     let value = brief(finding.read.value);
     Some(match finding.cause {
@@ -154,62 +167,64 @@ pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
 /// Describes what all lost writes have in common: their operation, and the crashes that followed
 /// them.
 pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<String> {
-    let mut names = BTreeSet::new();
-    let mut times = Vec::new();
+    let mut write_names = BTreeSet::new();
+    let mut spans = Vec::new();
     for finding in findings {
         if let Cause::Missed(write, _) = finding.cause {
-            names.insert(write.operation.f.as_str());
-            times.push(
+            write_names.insert(write.operation.f.as_str());
+            spans.push(
                 scene.time_of(write.operation).end..scene.time_of(finding.read.operation).end,
             );
         }
     }
 
     let mut sentences = Vec::new();
-    if times.len() < PATTERN_MIN {
+    if spans.len() < PATTERN_MIN {
         return sentences;
     }
-    if let [name] = Vec::from_iter(names)[..]
+    if let [name] = Vec::from_iter(write_names)[..]
         // The name says nothing if all writes have it.
         && scene
             .operations
             .iter()
             .any(|it| !is_read(it) && it.f != name)
     {
-        sentences.push(format!("All {} lost writes were a `{name}`.", times.len()));
+        sentences.push(format!("All {} lost writes were a `{name}`.", spans.len()));
     }
-    sentences.extend(describe_crashes(scene, &times));
+    sentences.extend(describe_crashes(scene, &spans));
     sentences
 }
 
-/// Describes the crashes between lost writes and the reads that missed them, whose spans are
-/// `times`. Returns `None` unless each span has a crash.
-fn describe_crashes(scene: &Scene<'_>, times: &[Span]) -> Option<String> {
-    let mut fewest = usize::MAX;
+/// Describes the crashes that may have lost the writes. Each span reaches from the end of a lost
+/// write to the end of the read that missed it. Returns `None` unless each span has a crash.
+fn describe_crashes(scene: &Scene<'_>, spans: &[Span]) -> Option<String> {
+    let mut fewest_crashes = usize::MAX;
+    // The greatest age of a write at the first crash after it.
     let mut oldest_ns = 0;
-    // A kill keeps what a node has written without a sync, and a power loss does not.
+    // A power loss drops the data that a node has not synced, and a kill does not. So the sentence
+    // says whether every span has a power loss, or a kill was enough.
     let mut needs_power_loss = true;
-    for time in times {
+    for span in spans {
         let crashes = Vec::from_iter(
             scene
-                .faults_during(time.clone())
+                .faults_during(span.clone())
                 .filter(|it| it.is_crash())
                 .take(CRASHES_COUNTED),
         );
         // `struck` is the time from which the nodes felt the crash.
-        oldest_ns = oldest_ns.max(crashes.first()?.struck.saturating_sub(time.start));
-        fewest = fewest.min(crashes.len());
+        oldest_ns = oldest_ns.max(crashes.first()?.struck.saturating_sub(span.start));
+        fewest_crashes = fewest_crashes.min(crashes.len());
         needs_power_loss &= crashes
             .iter()
             .any(|it| it.outline.kind() == Some(FaultKind::PowerLoss));
     }
 
-    let crashes = match (fewest, needs_power_loss) {
+    let cause = match (fewest_crashes, needs_power_loss) {
         (1, true) => "a power loss".to_owned(),
         (1, false) => "a crash, and a kill was enough".to_owned(),
-        _ => format!("at least {fewest} crashes"),
+        _ => format!("at least {fewest_crashes} crashes"),
     };
-    let mut sentence = format!("Each loss followed {crashes}");
+    let mut sentence = format!("Each loss followed {cause}");
     if oldest_ns > 0 {
         let oldest = HumanTime(Duration::from_nanos(oldest_ns));
         sentence += &format!("; the writes were up to {oldest} old at the next crash");

@@ -1,4 +1,9 @@
-//! The operations of a counterexample in the order of time, with their nodes and the faults among them.
+//! Turns the operations of a counterexample into the *steps* that a report lists, in the order of
+//! time. Each step has an operation with its client and its node, or else a fault.
+//!
+//! A `Scene` is the indexed history. A `Trail` is the time in which the cause of the violation is
+//! looked for. The few faults that are most likely to be that cause are listed among the
+//! operations.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +27,7 @@ const LIST_LENGTH_MAX: usize = 60;
 /// The wait during a fault after which an operation has probably met a timeout inside the system.
 const LONG_WAIT_NS: u64 = 1_000_000_000;
 
-/// Returns the steps of these operations. `scene` is the indexed history. `trail` is the time whose
-/// faults are listed among the steps.
+/// Returns the steps of these operations. Without a `trail`, there are no steps for faults.
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
     steps_with_context(scene, operations, &[], trail)
 }
@@ -62,29 +66,28 @@ pub fn steps_with_context(
     steps
 }
 
-fn choose_faults(scene: &Scene<'_>, trail: &Trail, operations: &[Step]) -> Vec<TimedFault> {
-    let mut faults = Vec::from_iter(
-        trail
-            .rank(scene.faults.clone())
-            .into_iter()
-            .map(|it| it.fault),
-    );
+/// Chooses the faults to list among the `steps` of operations. Faults that held up an operation of
+/// the proof come first. Otherwise they keep the trail's ranking, which has the likeliest cause
+/// first.
+fn choose_faults(scene: &Scene<'_>, trail: &Trail, steps: &[Step]) -> Vec<TimedFault> {
+    let ranked = trail.rank(scene.faults.clone());
+    let mut faults = Vec::from_iter(ranked.into_iter().map(|it| it.fault));
 
-    // A fault that had just been healed is shown only if there is no other.
+    // A fault that was healed before the trail begins is shown only if there is no other.
     let is_within = |fault: &TimedFault| fault.time.end >= trail.window.start;
     if faults.iter().any(is_within) {
         faults.retain(is_within);
     }
 
-    let has_held_up = |fault: &TimedFault, operation: &Step| {
-        let until = operation.until_ns.unwrap_or(0).min(fault.time.end);
-        until.saturating_sub(operation.from_ns.max(fault.time.start)) >= LONG_WAIT_NS
+    let has_held_up = |fault: &TimedFault, step: &Step| {
+        let overlap_start = step.from_ns.max(fault.time.start);
+        let overlap_end = step.until_ns.unwrap_or(0).min(fault.time.end);
+        overlap_end.saturating_sub(overlap_start) >= LONG_WAIT_NS
     };
-    // Faults that held up an operation of the proof come first.
+    // The sort is stable, and `false` comes first.
     faults.sort_by_key(|fault| {
-        !operations
-            .iter()
-            .any(|it| !it.is_context && has_held_up(fault, it))
+        let mut proof = steps.iter().filter(|it| !it.is_context);
+        !proof.any(|step| has_held_up(fault, step))
     });
     faults.truncate(FAULTS_SHOWN);
     faults
@@ -107,7 +110,8 @@ fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
     }
 }
 
-/// Finds the place of another tool's fault in the original file, by the times of its records.
+/// Finds the lines on which a fault of an imported history begins and ends in the original file.
+/// The nemesis's records are found by their times.
 fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
     // A start of 0 may only mean that the file does not record the fault's beginning.
     if !history.is_imported() || fault.time.start == 0 {
@@ -122,6 +126,7 @@ fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
     let mut origin = origin_at(fault.struck)?;
     // The record is a single event, whose time may be stored as its end.
     origin.start = origin.start.or(origin.end.take());
+    // Add the record that ends the fault, if that is another one.
     if let Some(end) = origin_at(fault.time.end).filter(|it| it.line != origin.line) {
         origin.end_line = Some(end.line);
         origin.end_index = end.index;
@@ -132,9 +137,10 @@ fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
 
 fn fault_step(scene: &Scene<'_>, fault: &TimedFault) -> Step {
     let end = fault.time.end;
+    let was_healed = end != u64::MAX;
     Step {
         from_ns: fault.struck,
-        until_ns: if end == u64::MAX { None } else { Some(end) },
+        until_ns: was_healed.then_some(end),
         text: fault.outline.describe_with_losses(),
         origin: fault_origin(scene.history, fault),
         ..Step::default()

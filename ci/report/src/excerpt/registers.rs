@@ -7,9 +7,10 @@
 //! 2. As many other failing keys as fit.
 //! 3. A few operations of other keys, such as the last ones of each node.
 //!
-//! A cut key also keeps some *background* operations, such as the writes whose values were read.
-//! They only give context, and are never reported as wrong. The `Scope` lists them, and the keys
-//! that the excerpt has.
+//! The diagnosis *examines* most operations of an excerpt, and may report them as wrong. A cut key
+//! also keeps some *background* operations, such as the writes whose values were read. They only
+//! give context, and are never reported as wrong. The excerpt's `Scope` lists the keys to examine,
+//! and the background operations.
 //!
 //! A `Pair` is one operation: the positions of its invocation and its completion.
 
@@ -53,20 +54,22 @@ pub fn of_registers(
     let room = (room / 2).min(OPERATIONS_MAX);
     let mut scope = Scope::default();
     let keys = packed.keys();
-    let of_witness = keys.iter().position(|key| *key == witness.key);
+    let main_key = keys.iter().position(|key| *key == witness.key);
     let mut of_main_key = Vec::from_iter(
         all.clone()
-            .filter(|pair| Some(packed.key_number(pair.invoked)) == of_witness),
+            .filter(|pair| Some(packed.key_number(pair.invoked)) == main_key),
     );
     scope.keys.extend(witness.key.clone());
 
+    // The operations that are kept in addition to the main key. Some may be on that key too.
     let mut others = last_of_each_node(packed);
     others.extend(misplaced_writes(packed, witness).into_iter().flatten());
     if of_main_key.len() > room {
-        // These operations must survive the cut, if they are on that key.
-        let mut named = named_by(witness);
-        named.extend(others.iter().map(|pair| packed.index(pair.invoked)));
-        of_main_key = LongKey::new(packed, &of_main_key, witness, room).cut(&named, &mut scope);
+        // The operations that the counterexample names must survive the cut. So must those of
+        // `others` that are on the main key.
+        let mut required = named_by(witness);
+        required.extend(others.iter().map(|pair| packed.index(pair.invoked)));
+        of_main_key = LongKey::new(packed, &of_main_key, witness, room).cut(&required, &mut scope);
     }
 
     let is_chosen = choose_other_keys(packed, failing_keys, room, &mut scope);
@@ -77,16 +80,18 @@ pub fn of_registers(
     }
 }
 
+/// The facts by which `choose_other_keys` ranks a key.
 #[derive(Clone, Default)]
 struct KeySummary {
     operations: usize,
-    /// The completion of the successful read that began last, and the last acknowledgement of a
-    /// write.
+    /// The position of the completion of the successful read that began last.
     last_read: Option<u32>,
+    /// The position of the last acknowledgement of a write.
     last_write: Option<u32>,
 }
 
 impl KeySummary {
+    /// Returns the summary of each key, by the key's number.
     fn of_all(packed: &PackedHistory) -> Vec<KeySummary> {
         let is_read = Vec::from_iter(
             packed
@@ -119,6 +124,7 @@ impl KeySummary {
     }
 }
 
+/// Returns the value that a write or a cas writes.
 fn written_by<'a>(event: &'a EventView<'_>) -> &'a Value {
     match (event.f, event.value.as_list()) {
         ("cas", Some([_, new])) => new,
@@ -126,8 +132,9 @@ fn written_by<'a>(event: &'a EventView<'_>) -> &'a Value {
     }
 }
 
-/// Marks as many failing keys as fit. A lost write is the worst finding, so keys that may have one
-/// come first.
+/// Chooses as many further failing keys as fit into `room` operations, and adds them to the scope.
+/// Returns a flag for each key's number. A lost write is the worst finding, so keys that may have
+/// one come first.
 fn choose_other_keys(
     packed: &PackedHistory,
     failing_keys: &[Value],
@@ -151,6 +158,7 @@ fn choose_other_keys(
     for number in numbers {
         let operations = summaries[number].operations;
         if used + operations > room {
+            // The report says how many failing keys were left out.
             scope.other_keys += 1;
             continue;
         }
@@ -161,7 +169,8 @@ fn choose_other_keys(
     is_chosen
 }
 
-/// Returns the writes to other keys of a value that was read, but never written to its own key. The
+/// Handles a counterexample in which a read returned a value that was never written to its key. The
+/// store may have mixed up its keys, so this returns the writes of that value to other keys. The
 /// diagnosis names such a write only if it is the only one, so two are enough.
 fn misplaced_writes(packed: &PackedHistory, witness: &Witness) -> Option<Vec<Pair>> {
     let refuted = witness.refuted.as_ref().filter(|_| witness.never_written)?;
@@ -177,6 +186,7 @@ fn misplaced_writes(packed: &PackedHistory, witness: &Witness) -> Option<Vec<Pai
     Some(pairs.filter(is_its_write).take(2).collect())
 }
 
+/// Returns the position of an operation's last event: its completion, or else its invocation.
 fn end_of(pair: Pair) -> u32 {
     pair.completed.unwrap_or(pair.invoked)
 }
@@ -205,10 +215,11 @@ fn last_of_each_node(packed: &PackedHistory) -> Vec<Pair> {
 /// A key that does not fit into an excerpt.
 struct LongKey<'a> {
     packed: &'a PackedHistory,
+    /// The key's operations, in the order of their invocations.
     pairs: &'a [Pair],
     /// The number of operations that had begun when the violation was complete.
     begun: usize,
-    /// The ranges of operations that are kept: those around the violation, and the last ones.
+    /// The ranges of `pairs` that are kept: those around the violation, and the last ones.
     stretches: Vec<Range<usize>>,
 }
 
@@ -233,14 +244,15 @@ impl<'a> LongKey<'a> {
         }
     }
 
-    /// Returns the stretches with their background, which includes the invocations in `named`.
-    fn cut(&self, named: &BTreeSet<u64>, scope: &mut Scope) -> Vec<Pair> {
+    /// Returns the operations of the stretches, and their background. `required` has the indices of
+    /// invocations that must be kept in any case. Notes in the scope how much is left out.
+    fn cut(&self, required: &BTreeSet<u64>, scope: &mut Scope) -> Vec<Pair> {
         let index_of = |pair: &Pair| self.packed.index(pair.invoked);
         let mut background = Vec::from_iter(
             self.pairs
                 .iter()
                 .copied()
-                .filter(|pair| named.contains(&index_of(pair))),
+                .filter(|pair| required.contains(&index_of(pair))),
         );
         let mut examined = Vec::new();
 
@@ -294,9 +306,10 @@ impl<'a> LongKey<'a> {
         values
     }
 
-    /// Returns the writes that stand for a gap before a stretch. A diagnosis asks for the latest
-    /// source of a value that was read, and whether there is another. So two writes of each such
-    /// value are enough: the one that ended last, and one more.
+    /// Returns the few writes to keep from a `gap`, the operations that are left out before a
+    /// stretch. A read in the stretch may have returned one of them. A diagnosis asks for the
+    /// latest source of a value that was read, and whether there is another. So two writes of each
+    /// such value are enough: the one that ended last, and one more.
     ///
     /// All values that were not `read` count as one value. Writes are kept separately for each
     /// function and outcome.
