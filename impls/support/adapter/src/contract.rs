@@ -1,9 +1,17 @@
 //! A system's *contract*: the faults that it claims to survive, and the number of nodes that it can
-//! serve without. The code that uses a contract checks the names of its faults.
+//! serve without. A manifest states it in the table `[contract]`, which this file parses. Faults
+//! are only names here, and the code that uses a contract checks that they exist.
 //!
-//! A fault's limit usually also counts the nodes that other faults have hit. With
-//! `kill.by-itself = "one"`, only the killed nodes count. The map `stands` then has two keys,
-//! `kill` and `kill.by-itself`.
+//! The table `stands` limits the number of nodes that a fault may hit at the same time. A fault
+//! that is not listed has no limit. A limit has one of two forms:
+//!
+//! | line | nodes that count against the limit |
+//! |---|---|
+//! | `kill = "one"` | also those that are paused or cut off, so no node is killed while another is paused |
+//! | `kill.by-itself = "one"` | only those whose process a fault has ended |
+//!
+//! `Contract::stands` is a public map that has no room for the second form. So such a limit is
+//! stored under two keys, `kill` and `kill.by-itself`.
 
 use std::collections::BTreeMap;
 use std::fmt;

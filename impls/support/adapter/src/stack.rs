@@ -32,8 +32,10 @@ pub struct StackService {
     pub depends_on: Vec<String>,
     /// The number of nodes; at least one.
     pub count: u8,
+    /// The number of the service's first node. The others follow without a gap.
     first: NodeNumber,
-    /// True if the nodes are named `n1`, `n2` and so on.
+    /// True for the only service of a system that names no services. Its nodes are named `n1`, `n2`
+    /// and so on.
     is_numbered: bool,
 }
 

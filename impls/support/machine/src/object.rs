@@ -4,9 +4,13 @@
 //! in a single place. The checkers have their own specification of the object on purpose: a shared
 //! mistake would be invisible.
 //!
-//! A decided command opens a session. Only the order of decisions determines when a session is
-//! forgotten (the least recently used one first), so that all replicas forget it at the same point
-//! (Ongaro's dissertation, §6.3).
+//! A client opens a session with `Call::Register`, which is decided like any other command, and
+//! then numbers its commands. The session keeps the last number and response, so that a retry gets
+//! the same response and takes no effect.
+//!
+//! The number of sessions is limited, so the least recently used one is forgotten. Its age is
+//! measured by *position*, the index of a decision in the log, and not by a clock. All replicas
+//! therefore forget it at the same point (Ongaro's dissertation, §6.3).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,7 +124,8 @@ pub struct Session {
     used: u64,
 }
 
-/// A part of a store that fits into a message.
+/// One item of a store's snapshot. A snapshot is a list of these, so that it can be sent in several
+/// messages.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Part {
     /// The value of a key.
@@ -148,8 +153,11 @@ pub struct Store {
     /// a node at most of its steps, and few steps change its store.
     values: Arc<BTreeMap<Key, Value>>,
     sessions: Arc<BTreeMap<SessionId, Session>>,
+    /// The number of *founding* sessions, which are open from the start. They spare the clients of
+    /// a model the steps to register.
     sessions_founding: u64,
-    /// The sum of the digests of all values and sessions.
+    /// The sum of the digests of all values and sessions. A sum does not depend on the order of the
+    /// changes, and each change can update it without reading the rest of the store.
     digest: u64,
 }
 
@@ -165,8 +173,8 @@ impl Store {
 
     /// The store that consists of these parts.
     pub fn from_parts(sessions_founding: u64, parts: &[Part]) -> Self {
-        // A node sends no messages while it installs a snapshot, so this must be fast. `collect`
-        // builds the map in one pass over sorted parts, without a search for each key.
+        // This must be fast, because a node that installs a snapshot is silent until it is done.
+        // `collect` builds the map in one pass over sorted parts, without a search for each key.
         let values = parts.iter().filter_map(|part| match part {
             Part::Value(key, value) => Some((*key, *value)),
             Part::Session(..) | Part::Other(_) => None,
@@ -317,12 +325,14 @@ impl Store {
     }
 }
 
+/// The first word, 1 here and 2 for a session, keeps the two kinds of digest apart.
 fn digest_of_value(key: Key, value: Value) -> u64 {
     hash_words(&[1, key, value as u64])
 }
 
 fn digest_of_session(id: SessionId, session: &Session) -> u64 {
-    // Clients choose their serials, so the largest one is legal, and the addition must wrap.
+    // 0 stands for a session without a command, so add 1 to a serial. Clients choose their serials,
+    // and the largest one is legal, so the addition must wrap.
     let latest = session.latest.as_ref();
     let serial = latest.map_or(0, |(serial, _)| serial.wrapping_add(1));
     hash_words(&[2, id.0, session.used, serial])

@@ -1,4 +1,5 @@
-//! The actions that a node can take, and the information that it has about itself.
+//! `Host`, which every handler of a user's `Protocol` receives. Through it, a node sends messages,
+//! saves data, answers clients and sets timers, and learns its own configuration.
 
 use std::fmt::{Debug, Display};
 

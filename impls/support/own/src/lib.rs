@@ -94,10 +94,10 @@
 //! | The cluster makes no progress after the faults end. | *A Healed Core Makes Progress*, in `simulate`. |
 //! | Clients are served, but one node never catches up. | *Nothing Is Left Behind*, if you implement [`Protocol::left_behind`]. |
 //!
-//! *No Stuck State* assumes that every message in flight is lost. A timer, a disk write or another
-//! client must then still be able to cause a response. The same holds for a client that all nodes
-//! refuse. There are two exceptions: the node has crashed, or [`Protocol::must_answer`] is
-//! false for the running nodes.
+//! *No Stuck State* applies while a client waits, or while all nodes refuse its request. Even if
+//! every message in flight is lost, a timer, a disk write or another client must still be able to
+//! cause a response. There are two exceptions: the client's node has crashed, or
+//! [`Protocol::must_answer`] is false for the running nodes.
 //!
 //! A report about progress ends with the usual remedy. It also names the function to override if
 //! your protocol does not make that promise.

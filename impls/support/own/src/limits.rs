@@ -49,7 +49,8 @@ pub fn queue_length(usual: usize, setup: &Setup) -> usize {
     usual.min(1 << exponent(&QUEUE_LIMIT, setup))
 }
 
-/// The number of bytes at which a queue is full. The first request always has room.
+/// The number of bytes at which a queue is full. Only waiting requests count, so an empty queue
+/// takes a request of any size.
 pub(crate) fn queue_bytes(setup: &Setup) -> u64 {
     // Each step by which the setting is below its default halves the number of items. Halve the
     // bytes too.

@@ -1,14 +1,21 @@
 //! Makes a user's `Protocol` a system for `tribunal check` and `tribunal simulate`.
 //!
-//! The file has two halves. `Property` is what the protocol's author writes to state an invariant
-//! or a liveness property. `Model<P>` implements the model checker's trait `ModelSystem`, mostly by
-//! passing its questions on to the protocol `P`.
+//! `Model<P>` implements the model checker's trait `ModelSystem`, mostly by passing its questions
+//! on to the protocol `P`. The file has, in this order:
+//!
+//! 1. the settings that the model adds to those of the protocol;
+//! 2. `Model` and `Property`, with which the protocol's author states invariants and liveness;
+//! 3. the model's own methods, and the properties that it offers for every protocol;
+//! 4. the implementation of `ModelSystem`.
 //!
 //! The clients' operations come from the protocol's `Object`, its sequential specification, such as
 //! a register. The object has a numbered list of sample calls that modify it, its *changes*:
 //! `Object::change(0)` might write 1, and `Object::change(1)` write 2. A search with two writes
-//! uses the first two changes, and the setting `first-change` lets it begin later in the list. A
-//! *simulation* is one random execution; some names call it a *seed*.
+//! uses the first two changes, and the setting `first-change` lets it begin later in the list.
+//!
+//! A *simulation* is one random execution; some names call it a *seed*. At its end, the faults
+//! stop, and the `core`, the nodes that are up and connected, must make progress. A *profile* is a
+//! predefined search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -59,7 +66,8 @@ impl<P: Protocol> Model<P> {
     /// The values that simulations choose from for the protocol's settings, and then for those that
     /// many protocols share.
     const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
-        // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`.
+        // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`. An entry
+        // is ignored if the protocol has no setting of that name, so `""` fills the unused places.
         let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
         let (_, rest) = all.split_at_mut(4);
         assert!(P::SEED_SETTINGS.len() <= 4, "too many SEED_SETTINGS");
@@ -80,7 +88,8 @@ const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
     (COMPACT.name, &[1, 2, 3, COMPACT.default]),
     // Mostly leave out a consensus library's heartbeats, because paths are shorter without them.
     (HEARTBEATS.name, &[0, 0, 1, 0]),
-    // Never take the shortcut of a single log; see `has_single_log`.
+    // Keep the default, since simulations vary any setting that is not listed. With `log=0`, they
+    // could demand no progress; see `has_single_log`.
     (LOG.name, &[]),
 ];
 
@@ -98,7 +107,7 @@ pub struct Model<P> {
     bounds: Bounds,
     /// The configuration of each node.
     setups: Vec<Setup>,
-    /// The properties of steps, with their names.
+    /// The checks of the properties from `Property::of_steps`, with their names.
     steps: Vec<(&'static str, StepCheck<P>)>,
     /// In a simulation, the random operations of a workload. They replace those of `plan`.
     adopted: Vec<EncodedCall>,
@@ -259,7 +268,8 @@ impl<P: Protocol> Property<P> {
     pub fn in_the_end(name: &'static str, about: &'static str, check: StateCheck<P>) -> Self {
         let recovery = Recovery {
             from: |_, _| true,
-            // This is a placeholder: the model calls `end_check` instead.
+            // `to` is a plain function pointer, so it cannot capture `check`. The model checker
+            // ignores this placeholder, and fetches `check` through `Model::end_check`.
             to: |_, _| true,
             goal: "a state in which it holds",
             grant: |bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(TIMEOUTS_TO_END)),
@@ -281,7 +291,7 @@ impl<P: Protocol> Property<P> {
     pub fn of_steps(name: &'static str, about: &'static str, check: StepCheck<P>) -> Self {
         Property {
             steps: Some(check),
-            // `Observed` has no check of states. The model calls `steps` from `judge_step` instead.
+            // `Observed` checks no states. `Model::judge_step` calls `check` at each step instead.
             ..Self::new(name, about, Check::Observed)
         }
     }
@@ -317,8 +327,8 @@ impl<P: Protocol> Property<P> {
     }
 }
 
-/// Returns the name of the goal for a property's condition. The name is leaked, so each is made
-/// only once.
+/// Returns the name of the goal for a property's condition. A goal needs a `&'static str`, so the
+/// name must be leaked. The cache makes sure that this happens only once for each property.
 fn goal_name(property: &'static str) -> &'static str {
     static NAMES: Mutex<BTreeMap<&str, &str>> = Mutex::new(BTreeMap::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -371,7 +381,8 @@ impl<P: Protocol> Model<P> {
     ///
     /// A protocol can be built on `Replicated`, which orders calls in a Raft log. With the setting
     /// `log=0`, only n1 keeps that log, which gives a search far fewer states. But a node that
-    /// restarts does not catch up with such a log by itself, so no progress is expected then.
+    /// restarts does not catch up with such a log by itself. So with this setting, a simulation
+    /// demands neither progress nor finished work at its end.
     fn has_single_log(&self) -> bool {
         // Compare the description too, because another setting may have the same name.
         let is_log = |setting: &Setting| (setting.name, setting.about) == (LOG.name, LOG.about);
@@ -425,7 +436,8 @@ fn nothing_is_left_behind<P: Protocol>() -> system::Property<Model<P>> {
     property
 }
 
-/// Checks the responses to clients against the protocol's object.
+/// Tells the model checker to check the clients' responses against the protocol's object. Calls and
+/// responses need no conversion. This type only carries the implementation, and has no values.
 #[derive(Clone, Copy, Debug)]
 pub enum AnswerCheck {}
 
@@ -454,7 +466,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     const NAME: &'static str = P::NAME;
     const ABOUT: &'static str = P::ABOUT;
-    /// A bound on the command line applies to each predefined search, and not to a single new one.
+    /// With a flag such as `--crashes 0`, a check still runs all of the protocol's profiles, each
+    /// with that bound. With `false`, it would run only one search.
     const BOUNDS_ARE_FOR_ALL: bool = true;
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
     const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
@@ -464,6 +477,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
     /// The name that reports give to the bound of `is_beyond`. stateright calls it the boundary.
     const OWN_BOUND: &'static str = "boundary";
 
+    /// Returns the bounds of the first profile. Without one, there is one write, and the number of
+    /// nodes is as near to 3 as the protocol allows.
     fn default_bounds() -> Bounds {
         let profiles = P::profiles();
         let first = profiles.first().map(|profile| profile.bounds);
@@ -471,7 +486,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         first.unwrap_or(Bounds::of(nodes).with(Limit::Operations, 1))
     }
 
-    /// Takes the maximum of each limit over all searches. Any number of operations may overlap.
+    /// Takes the maximum of each limit over all profiles. Any number of operations may overlap.
     fn wide_bounds() -> Bounds {
         let most = |bounds: Bounds, profile: Profile| {
             let limits = Limit::ALL.into_iter();
@@ -529,6 +544,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         };
         Model {
             bounds: *bounds,
+            // There is always a `setups[0]`, from which other methods read the shared settings.
             setups: (1..=bounds.nodes.max(1)).map(setup).collect(),
             steps: P::properties().iter().filter_map(step_check).collect(),
             adopted: Vec::new(),
@@ -540,8 +556,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
         self.setup(node)
     }
 
-    /// Gives each node another starting time, as on real hosts, where no clock begins at 0. Some
-    /// nodes are ahead of n1 and some behind it, by more than a search has ticks.
+    /// Gives each node another starting time, as on real hosts, so that a protocol cannot rely on
+    /// clocks that agree or begin at 0. n1 begins at 2,000, n2 behind it at 1,000, and n3 ahead of
+    /// it at 3,000. No search has enough ticks to close such a gap. If the protocol's safety does
+    /// not depend on clocks (`Untimed`), all begin at 0.
     fn clock_at_start(&self, node: NodeId) -> Clock {
         let thousands = match (P::CLOCK, node.0) {
             (ClockUse::Untimed, _) => 0,
@@ -597,6 +615,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         plan
     }
 
+    /// Returns the client of a planned operation: its own, or one of the shared clients in turn.
     fn client_of(&self, operation: usize) -> usize {
         P::shared_clients(&self.setups[0]).map_or(operation, |clients| operation % clients)
     }
@@ -629,6 +648,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::shared_clients(&self.setups[0]).is_none()
     }
 
+    /// Counts every timeout against `Limit::Timers`, and none as an election.
     fn timer_limit(&self, _: P::Timer) -> Limit {
         Limit::Timers
     }
@@ -637,6 +657,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         !self.steps.is_empty()
     }
 
+    /// Checks one step of a node against the properties from `Property::of_steps`.
     fn judge_step(&self, _: NodeId, before: Option<&Node<P>>, after: &Node<P>) -> Vec<Violation> {
         let mut broken = Vec::new();
         for (name, check) in &self.steps {
@@ -647,11 +668,13 @@ impl<P: Protocol> ModelSystem for Model<P> {
         broken
     }
 
+    /// Returns the condition that `Property::when` has given to this property.
     fn condition(&self, property: &str) -> Option<ClusterPredicate<P>> {
         let mut properties = P::properties().into_iter();
         properties.find(|it| it.name == property)?.when
     }
 
+    /// Returns the check of this property, if it comes from `Property::in_the_end`.
     fn end_check(&self, property: &str) -> Option<StateCheck<P>> {
         let mut properties = P::properties().into_iter();
         properties.find(|it| it.name == property)?.end
@@ -700,12 +723,15 @@ impl<P: Protocol> ModelSystem for Model<P> {
         (property == NO_STUCK_STATE).then_some(reason)
     }
 
+    /// Returns the advice that a report shows with a violation of this property.
     fn remedy(property: &str) -> Option<&'static str> {
         remedies::for_property(property, Assumptions::of::<Node<P>>().links)
     }
 
-    /// Returns the properties that a search checks only if it names them. Each of the two is
-    /// offered only if the protocol asks for it.
+    /// Returns the properties that a search checks only if it names them. There are two:
+    ///
+    /// - No client waits forever. This is offered if the protocol sets `ANSWERS_AFTER`.
+    /// - No work is left behind. This is offered if one of the protocol's profiles names it.
     fn weaknesses(&self) -> Vec<system::Property<Self>> {
         let names_left_behind = |profile: &Profile| profile.property == Some(LEFT_BEHIND);
         let wants_left_behind = P::profiles().iter().any(names_left_behind);
@@ -714,6 +740,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         answered.into_iter().chain(left_behind).collect()
     }
 
+    /// Returns the states that a check must reach: a response to a client, the condition of each
+    /// property that has one, and the author's goals.
     fn goals(&self) -> Vec<Goal<P>> {
         let answered = system::Goal {
             name: "a client is answered",
@@ -765,6 +793,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::survives_partial_partitions(&self.setups[0])
     }
 
+    /// Returns the ticks for which a correct node may wait, as for a lease. A simulation gives the
+    /// cluster that much more time to recover.
     fn longest_wait(&self) -> u64 {
         P::longest_wait(&self.setups[0])
     }
@@ -793,6 +823,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::may_wait(cluster) || can_block::<P::Object>(&self.planned_calls())
     }
 
+    /// Returns whether a leader in `core` must stay in office at the end of a simulation.
     fn must_keep_leader(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
         P::must_keep_leader(cluster, core) && self.can_work_with(core)
     }

@@ -53,10 +53,10 @@ use crate::protocol::Setup;
 /// Define only what a single client would see. If several responses are correct, as with stale
 /// reads, also implement [`Object::allows`].
 ///
-/// An object needs neither a read nor keys, but they decide how `run` tests it. Without either,
-/// `run` cannot probe the cluster without changing the object. And an object that can be used only
-/// once soon leaves nothing to test. In both cases, `run` starts one fresh *instance* of the
-/// protocol after another: a new cluster within the same processes.
+/// A read and keys are both optional. But `run` must be able to probe the cluster without spoiling
+/// the object, which takes a read or an unused key. If the object has neither, `run` starts one
+/// fresh *instance* of the protocol after another: a new cluster within the same processes. It does
+/// the same for an object that can be used only once, which would soon leave nothing to test.
 ///
 /// An object with a read has a single history in a run, which may be too hard to check.
 /// [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, has one object for each key, and keeps
@@ -93,9 +93,10 @@ pub trait Object: 'static {
     /// with different effects expose more mistakes.
     ///
     /// A search uses only the first calls, as many as its bound on operations. So begin with calls
-    /// that conflict. If a later call has another name than calls 0 and 1, the default check also
-    /// searches from there. To start at a later call yourself, pass `--set first-change=3`, or use
-    /// [`beginning_with`](crate::beginning_with) in a predefined search.
+    /// that conflict. Suppose that calls 0 and 1 are `Push`, and call 2 is `Pop`. A later call with
+    /// a new name like this makes the default check also search from there. To start at a later
+    /// call yourself, pass `--set first-change=3`, or use [`beginning_with`](crate::beginning_with)
+    /// in a predefined search.
     fn change(number: u64) -> Self::Call;
 
     /// Returns a call that only reads the state, if there is one.

@@ -1,7 +1,15 @@
 //! Two-phase commit of one transaction (Gray, "Notes on Data Base Operating Systems", 1978).
 //!
-//! Node 1 coordinates. The other nodes participate, and can abort until they have promised to
-//! commit. Links are sessions: after a break, messages are repeated in the next session.
+//! Node 1 coordinates, and the other nodes participate:
+//!
+//! 1. A client asks the coordinator to commit. The coordinator sends `Prepare` to all participants.
+//! 2. Each participant records that it is prepared, and replies `Prepared`. That is a promise to
+//!    commit on request. Until then, it may abort by itself, and does so at its timeout.
+//! 3. If all have promised, the coordinator commits. It aborts if a participant has aborted, at its
+//!    own timeout, or if it restarts without a decision. It sends its decision to all participants.
+//!
+//! Links are like TCP connections, and may break. When a link is up again, the coordinator repeats
+//! its latest message.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +30,8 @@ pub const BUGS: &[Bug] = &[hasty(
 )];
 
 /// The name of the node, the participants, and the *gate* of a decision, which says whether it
-/// leaves the node at once or only when it is on disk. The gate must be durable, because a
-/// coordinator that forgot its decision would abort.
+/// leaves the node at once or only when it is on disk. The gate must be durable: a
+/// coordinator that announced a commit and then forgot it in a crash would abort.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "said above")]
 pub struct Config {
@@ -57,7 +65,8 @@ pub enum Phase {
     Decided(bool),
 }
 
-/// The timeout for the other nodes.
+/// The timeout after which a node aborts. The coordinator waits this long for the promises, and a
+/// participant for the request to prepare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoteTimeout;
 
@@ -65,12 +74,14 @@ pub struct VoteTimeout;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Commit;
 
-/// One node. Only the coordinator uses the promises and the waiting clients.
+/// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TwoPhase {
     /// The progress of the node.
     pub phase: Phase,
+    /// At the coordinator, the participants that have promised to commit.
     prepared: BTreeSet<NodeId>,
+    /// At the coordinator, the clients' requests that wait for the decision.
     waiting: Vec<RequestId>,
 }
 
@@ -179,7 +190,7 @@ impl Machine for TwoPhase {
                 }
             }
             (Input::Timer(VoteTimeout), _) => self.decide(false, config, out),
-            // Messages may have been lost with the previous session, so repeat them.
+            // Messages may have been lost when the link broke, so repeat them.
             (Input::Link { peer, up: true }, _) if config.id == COORDINATOR => {
                 self.announce(peer, out)
             }

@@ -4,7 +4,8 @@
 //! Node 1 grants the lock, and the other nodes request it. Each node measures the length of a lease
 //! with its own clock: the holder from its request, the grantor from its answer. Before it grants
 //! the lock again, the grantor also waits for the time that the holder's clock may have lost. So
-//! there are never two holders, whatever the clocks show. All times are in ticks of a node's clock.
+//! there are never two holders, as long as the clocks stay within `DRIFT` of each other. All times
+//! are in ticks of a node's clock.
 
 use serde::{Deserialize, Serialize};
 
@@ -45,8 +46,8 @@ pub enum Message {
     Granted(u64),
 }
 
-/// The end of the latest lease, by the grantor's clock. The time is useless after a restart, so the
-/// record on disk says only that a lease was granted.
+/// The end of the latest lease, by the grantor's clock. This is also the record on disk. A restart
+/// may reset the clock, so `recover` ignores the time, and learns only that a lease was granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LeaseExpiry(pub u64);
 
@@ -54,7 +55,8 @@ pub struct LeaseExpiry(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AskAgain;
 
-/// The request for the lock. The response is the end of the lease.
+/// The request for the lock. The response is the end of the lease, by the holder's clock. After a
+/// slow grant, that time may have passed already.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Acquire;
 

@@ -1,5 +1,9 @@
-//! Runs one stateright actor inside a protocol: keeps its state and timers, and turns its commands
-//! into actions of a `Host`.
+//! Runs a user's stateright actor as a node of a Tribunal `Protocol`. `HostedActor` keeps the
+//! actor's state, and turns its commands into calls of the node's `Host`, which sends, saves and
+//! sets timers.
+//!
+//! `ChooseRandom` offers some values, of which the actor later receives one in `on_random`. Here,
+//! each value becomes a timer. The first timer to expire wins, and cancels the others.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -30,8 +34,9 @@ pub(super) struct HostedActor<A: Actor> {
     pub(super) state: A::State,
     /// The meaning of each timer that is set.
     pub(super) timers: BTreeMap<ActorTimer, Wakening<A>>,
-    /// The messages to which the actor has not reacted, sorted. stateright's reliable networks keep
-    /// such a message until the actor reacts to it, so it must not be lost here.
+    /// The messages to which the actor has not reacted. stateright's reliable networks keep such a
+    /// message until the actor reacts to it, so it must not be lost here. The list is sorted, so
+    /// that states do not differ by the order of arrival.
     pub(super) ignored: Vec<(Id, A::Msg)>,
 }
 
@@ -154,7 +159,8 @@ impl<A: Actor> HostedActor<A> {
         }
     }
 
-    /// Replaces the choices with this key. Their timers have random lengths, so each can be first.
+    /// Replaces the timers of the choice `key` with one for each of `values`. `Span::Election`
+    /// gives them random lengths, so each can be first.
     fn offer_choices<P: ActorProtocol<A>>(
         &mut self,
         key: &str,
@@ -189,8 +195,8 @@ pub(super) fn first_word(text: &str) -> Option<String> {
     word.map(str::to_owned)
 }
 
-/// Maps a timer's duration to a `Span`, because a host has only kinds of lengths. Actors give a
-/// range where timers must not collide, as in elections.
+/// Maps a timer's duration to a `Span`, because a host takes only a kind of timer, and picks the
+/// length itself. An actor gives a range if it wants a random length, as an election timeout has.
 fn span_of(length: Range<Duration>) -> Span {
     if length.start < length.end {
         return Span::Election;

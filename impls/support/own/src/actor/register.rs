@@ -11,6 +11,9 @@
 //!    node has the request. If that is another node, the response travels there as
 //!    `ActorMessage::Answer`.
 //!
+//! On a network that may duplicate messages, a request can also arrive again, as
+//! `ActorMessage::Repeat`.
+//!
 //! | actor id | meaning |
 //! |---|---|
 //! | 0, 1, 2, … | the servers n1, n2, n3, … |
@@ -41,9 +44,9 @@ use crate::model::Cluster;
 use crate::objects::{Register, RegisterCall};
 use crate::protocol::{Protocol, Setup};
 
-// By default, each request comes from a new client. That would never test an actor that keeps state
-// for each client, such as its last request. So with `clients=2`, two clients take turns with the
-// operations. The setting applies only to searches and simulations.
+// The setting `clients`. By default, each request comes from a new client. That would never test an
+// actor that keeps state for each client, such as its last request. So with `clients=2`, two
+// clients take turns with the operations. The setting applies only to searches and simulations.
 settings! {
     CLIENTS = "clients", 0 in 0..=3:
         "in a model, the clients that ask again and again; 0 for a new one for each request";
@@ -55,7 +58,7 @@ settings! {
 const IDS_PER_OPERATION: u64 = 64;
 
 /// The maximum length of a plan. After its faults, a simulation sends further requests as load.
-/// Their ids lie far beyond those of any plan.
+/// Their ids lie far beyond those of any plan, which is how `client_id` recognises them.
 const PLANNED_MAX: u64 = 256;
 
 /// An actor with a name and a constructor. The macro `tribunal::actor!` implements this for you.
@@ -132,7 +135,8 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
     const NAME: &'static str = S::NAME;
     const ABOUT: &'static str = S::ABOUT;
     const SETTINGS: &'static [Setting] = &[CLIENTS];
-    /// Allows `is_short_lived` to take effect.
+    /// Allows a run to start one fresh cluster, or *instance*, after another. `is_short_lived`
+    /// decides whether it does.
     const MAY_HAVE_INSTANCES: bool = true;
     type Message = ActorMessage<MessageOf<S>>;
     type Timer = ActorTimer;
@@ -192,6 +196,7 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
         S::assumptions()
     }
 
+    /// Returns the name of a message's variant, such as `Put`, for reports.
     fn kind(message: &Self::Message) -> Option<String> {
         let text = match message {
             ActorMessage::Peer(ByHash(message)) | ActorMessage::Repeat(_, ByHash(message)) => {
@@ -282,6 +287,8 @@ impl<S: ActorSystem> ActorProtocol<S::Actor> for ActorNode<S> {
     }
 }
 
+/// Creates this node's actor. In stateright, an actor holds only its configuration, and its state
+/// is separate. So a node keeps only the state, and creates the actor for each event.
 fn new_actor<S: ActorSystem>(host: &Host<'_, ActorNode<S>>) -> S::Actor {
     S::new(actor_id(host.id()), host.peers().map(actor_id).collect())
 }
@@ -296,6 +303,7 @@ fn client_id<S: ActorSystem>(RequestId(request): RequestId, host: &Host<'_, Acto
         // Any other request has a client of its own.
         _ => request as usize,
     };
+    // Adding 1 keeps the ids of clients above those of all servers.
     Id::from((client + 1) << u8::BITS | usize::from(host.id().0))
 }
 

@@ -114,10 +114,12 @@ pub trait Library: Sized + Send + 'static {
 
     /// Handles a timeout: a leader sends heartbeats, and any other node begins an election.
     ///
-    /// `check` calls this instead of [`Library::on_tick`], because no leader is elected in the few
-    /// ticks for which a search has room. `simulate` uses either, depending on the seed, and `run`
-    /// always uses ticks. The setting `heartbeats` decides: with `--set heartbeats=1`, the library
-    /// gets ticks, and times its own heartbeats and elections.
+    /// A node gets either timeouts or ticks, depending on the setting `heartbeats`. With
+    /// `--set heartbeats=1`, the library gets [`Library::on_tick`], and times its own heartbeats
+    /// and elections. With 0, it gets this call instead.
+    ///
+    /// `check` uses timeouts, because no leader is elected in the few ticks for which a search has
+    /// room. `simulate` uses either, depending on the seed, and `run` always uses ticks.
     fn on_timeout(&mut self, out: &mut Output<Self>) {
         self.on_tick(out);
     }
@@ -210,7 +212,8 @@ pub fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> T {
 pub struct Command<C> {
     /// The node that received the call.
     pub by: NodeId,
-    /// The number of that node's start, which tells the call from those before a crash.
+    /// A number that changes with each restart of that node, so that the call differs from those
+    /// before a crash.
     pub start: u64,
     /// The request, for [`Output::redirect`] and [`Output::refuse`].
     pub request: RequestId,
@@ -222,8 +225,11 @@ pub struct Command<C> {
 pub struct Output<L: Library>(Vec<OutputEvent<L>>);
 
 enum OutputEvent<L: Library> {
+    /// A save, a message, a redirection or a refusal.
     Act(Action<L>),
+    /// The arguments of `Output::decided`.
     Decided(u64, Command<Call<L>>),
+    /// The arguments of `Output::restored`.
     Restored(u64, Vec<Command<Call<L>>>),
 }
 

@@ -1,6 +1,20 @@
-//! A running node of a third-party consensus library, together with the object that applies its log
-//! and the client requests that wait for it. `HostedNode` (`hosted.rs`) stands for such a node in
-//! the states of a search, and passes inputs to it.
+//! Runs one node of a third-party consensus library, so that Tribunal can test the library.
+//!
+//! The library only orders commands. `LiveNode` turns it into a server: it submits each client's
+//! call as a `Command`, applies the decided commands to an *object* such as a register, and answers
+//! the client. A `NodeInput` goes in, and a list of `Action`s comes out.
+//!
+//! A search must copy its states, but a library's node cannot be cloned. So a state holds a
+//! `HostedNode` (`hosted.rs`), which can rebuild its `LiveNode` by replaying an `InputChain`.
+//!
+//! # Requests from before a crash
+//!
+//! A command may be decided after the node that submitted it has restarted. A new request may have
+//! the same id by then, and must not get the old command's result. So a node numbers its starts,
+//! and each command carries that number.
+//!
+//! The number is saved only with the first request that the node accepts. A start without such a
+//! request has no command that could be decided, so the next start can use the number again.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
@@ -28,8 +42,8 @@ pub(super) enum NodeInput<C> {
     Link(NodeId, bool),
 }
 
-/// All inputs so far, as a linked list with the last input first. A library's node cannot be
-/// cloned, so it is rebuilt by replaying them. States share the inputs that they have in common.
+/// All inputs so far, as a linked list with the last input first. The states of a search share the
+/// inputs that they have in common.
 pub(super) struct InputChain<C> {
     pub(super) last: NodeInput<C>,
     pub(super) before: Option<Arc<InputChain<C>>>,
@@ -45,7 +59,7 @@ impl<C> Drop for InputChain<C> {
     }
 }
 
-/// An action of a node.
+/// An action of a node. `perform` passes it to the node's `Host`: its disk, network and clients.
 pub(super) enum Action<L: Library> {
     Save(LibraryRecord<<L::Disk as Disk>::Saved>),
     Send(NodeId, Packet<L>),
@@ -96,10 +110,11 @@ pub(super) struct LiveNode<L: Library> {
     pub(super) object: ObjectState<L>,
     /// The log index of the last decided command.
     pub(super) decided: u64,
+    /// The requests that this node has submitted since its start, and not answered yet.
     waiting: BTreeSet<RequestId>,
-    /// The number of this start; `is_start_saved` says whether it is saved. It tells requests from
-    /// those before a crash, so it matters only once there is a request.
+    /// The number of this start.
     start: u64,
+    /// True once the node has asked its disk to save `start`.
     is_start_saved: bool,
 }
 
@@ -118,8 +133,9 @@ impl<L: Library> LiveNode<L> {
         (live, actions)
     }
 
-    /// Returns everything that determines how the node will react, if the library has a
-    /// fingerprint.
+    /// Returns everything that determines how the node will react. A search treats nodes with equal
+    /// fingerprints as one state, even if their inputs differed. Returns `None` if the library
+    /// cannot describe its own state.
     pub(super) fn fingerprint(&self) -> Option<impl Hash + Debug + '_> {
         let own = (&self.object, self.decided, &self.waiting);
         let start = (self.start, self.is_start_saved);
@@ -152,7 +168,8 @@ impl<L: Library> LiveNode<L> {
         }
         let mut actions = self.apply_output(out, setup);
         let is_request = matches!(input, NodeInput::Request(..));
-        // Save the number of this start with the first accepted request, before any other action.
+        // Save the number of this start with the first accepted request. That comes before any
+        // other action, because those may send or save a command with the number.
         if is_request && !self.is_start_saved && !are_refusals(&actions) {
             self.is_start_saved = true;
             actions.insert(0, Action::Save(LibraryRecord::Start(self.start)));
@@ -180,6 +197,8 @@ impl<L: Library> LiveNode<L> {
                         actions.push(Action::Answer(command.request, returned));
                     }
                 }
+                // A snapshot has replaced the log up to `index`. Applying `commands` to a new
+                // object gives the object in that snapshot.
                 OutputEvent::Restored(index, commands) => {
                     (self.object, self.decided) = (ObjectState::<L>::default(), index);
                     for command in commands {
@@ -196,7 +215,8 @@ impl<L: Library> LiveNode<L> {
     }
 }
 
-/// The library's data on disk, and the number of starts in which there was a request.
+/// The library's data on disk, and the number of the last start in which the node accepted a
+/// request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LibraryDisk<D> {
     starts: u64,

@@ -140,9 +140,10 @@ impl System for LocalSystem {
         for (name, value) in self.tuning.settings.iter() {
             flag("--set", format!("{name}={value}"));
         }
+        // Let the harness crash the node at a chosen place, and end the node if the harness dies.
         arguments.extend(["--crashable", "--exit-with-parent"].map(str::to_owned));
-        // A protocol that ends soon, such as an election, is started again and again with
-        // `--instances`.
+        // A protocol such as an election ends soon, which leaves little to test. With
+        // `--instances`, the nodes perform it again and again.
         arguments.extend(self.system.has_instances.then(|| "--instances".to_owned()));
         CommandLine {
             program: self.program.clone(),

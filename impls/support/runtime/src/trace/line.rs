@@ -1,6 +1,18 @@
 //! The lines of a trace: JSON, one event each. A node writes its trace during a run
 //! (`recorder.rs`), and a replay later checks it against the state machine (`replay.rs`).
 //!
+//! A *persist* is a write that the state machine requests, and a *frame* is a batch of persists
+//! that is synced together. A node that grants a vote, and must persist it first, writes lines such
+//! as these:
+//!
+//! ```text
+//! Step(request for a vote)   the state machine asks for a persist, and its response waits
+//! Handed(1)                  the persist goes to the disk
+//! Durable(1)                 the disk has synced it
+//! Step(Persisted(1))         the state machine learns that
+//! Leaves([the response])     the response leaves the node
+//! ```
+//!
 //! Messages and requests are in their binary format, as hexadecimal digits. Hashes are those of
 //! [`hash_of`], which are equal in all builds with the same toolchain.
 
@@ -20,7 +32,8 @@ pub(crate) use tribunal_machine::fingerprint::{answer_to, message_to};
 /// Releases up to 0.4.0 wrote version 1, 0.5.0 wrote version 2, and 0.6.0 version 3. All have the same lines.
 pub const VERSION: u32 = 4;
 
-/// The role of a node, which determines the configuration of its machine.
+/// The options with which a node starts, from which its state machine gets its configuration. A
+/// trace calls them the node's `role`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeConfig {
     /// The node.
@@ -38,11 +51,13 @@ pub struct NodeConfig {
     pub settings: ChosenSettings,
 }
 
-/// The setting that marks a node that has joined. No user can choose it, because no system lists it.
+/// The setting that marks a node that has joined a running cluster. Such a node has no `peers`, so
+/// without a mark it would look like the only founder of a cluster. No user can choose this
+/// setting, because no system lists it.
 const JOINED: &str = "(joined)";
 
 impl NodeConfig {
-    /// Returns this role in a cluster with these founders, which are the nodes that began the
+    /// Returns these options for a cluster with these founders, which are the nodes that began the
     /// cluster. `founders` is empty for a node that joined later.
     #[cfg(unix)]
     pub(crate) fn with_founders(self, founders: &std::collections::BTreeSet<NodeId>) -> NodeConfig {
@@ -100,13 +115,13 @@ pub struct TraceStart {
     pub version: u32,
     /// The machine's name.
     pub machine: String,
-    /// The node's role.
+    /// The node's options.
     pub role: NodeConfig,
     /// The number of starts, including this one.
     pub incarnation: u64,
     /// The fingerprint of the data on the node's disk.
     pub found: Fingerprint,
-    /// The complete data, if some of it may have been damaged.
+    /// The data on the node's disk itself, if some of it may have been damaged.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub whole: Option<Bytes>,
     /// The node's clock.

@@ -83,7 +83,8 @@ impl ClaimLog {
         }
     }
 
-    /// Logs the node's term and its applied position, if the harness needs them.
+    /// Logs the node's term and its applied position, after the state machine has taken some steps.
+    /// A protocol without leaders has no terms (`epoch` is `None`), and logs neither.
     pub(super) fn after_steps(&mut self, machine: &dyn DynMachine) {
         if self.lines_left == 0 || self.service.epoch.is_none() {
             return;

@@ -42,8 +42,8 @@
 //! A failed write or sync is never repeated: the kernel may have dropped the pages, and would then
 //! report success. The node ends instead. Its next start may still read data from the page cache
 //! that the disk never received (Rebello et al., "Can Applications Recover from fsync Failures?",
-//! ATC 2020). Only one frame is in flight at a time, so the node writes the last one again before
-//! it syncs and trusts it.
+//! ATC 2020). Only the last frame can be affected, because each frame is synced before the next
+//! is written. So recovery writes that frame again, and syncs it, before it trusts it.
 
 mod checkpoint;
 mod disk;

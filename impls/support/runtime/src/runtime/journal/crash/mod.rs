@@ -16,7 +16,7 @@
 //! |---|---|
 //! | The node can start again. | "the node does not go on", with the error |
 //! | It finds a prefix of its persists, with all that were reported as durable. | "none of the prefixes" |
-//! | Its count of starts is higher than any that other nodes have seen. | an earlier one "has spoken" |
+//! | Its *incarnation*, a count of its starts, is higher than any that other nodes have seen. | "has spoken" |
 //!
 //! The files of this module:
 //!
@@ -45,8 +45,8 @@ fn push(entries: impl IntoIterator<Item = u64>) -> Vec<Record> {
     entries.into_iter().map(Record::Push).collect()
 }
 
-/// Returns a persist that is longer than a sector of 512 bytes, so that a crash can tear it. Small
-/// numbers are encoded in one byte, so the offset makes each of the 150 take six.
+/// Returns a persist that is longer than a sector of 512 bytes, so that a crash can tear it. A
+/// small number is encoded in one byte. Adding 2^40 makes each of the 150 numbers take six.
 fn long(first: u64) -> Vec<Record> {
     vec![Record::Install(
         (first..first + 150).map(|n| n + (1 << 40)).collect(),
