@@ -1,9 +1,10 @@
 //! Reads the assertions that programs make with Antithesis's SDKs. The SDKs write lines of JSON to
-//! a file that an environment variable names.
+//! a file that an environment variable names. `supply` sets that variable for a program of a run,
+//! and `parse_line` turns a line of the file into `AssertionEvent`s.
 //!
 //! Source: antithesis.com/docs, "Fallback SDK", and the local handlers of the SDKs for Python, Rust,
 //! Go, Java, C++, .NET and TypeScript. A process writes only the first pass and the first failure
-//! of each assertion, so nothing can be counted.
+//! of each assertion, so the file does not show how often an assertion was reached.
 
 mod loose_json;
 
@@ -199,7 +200,8 @@ fn parse_damaged(text: &str) -> Vec<Option<AssertionEvent>> {
     let before_first = parts.next().unwrap_or_default();
     // Only the opening brace may come before the first key. Any other text, or a text without a
     // key, is unreadable.
-    if before_first.trim_ascii() != "{" || before_first == text {
+    let has_no_key = before_first == text;
+    if before_first.trim_ascii() != "{" || has_no_key {
         events.push(None);
     }
 
@@ -224,7 +226,8 @@ fn parse_assertion(text: &str) -> Option<AssertionEvent> {
         _ => return None,
     };
 
-    // The SDKs disagree on the condition of a declaration, and on that of an *unreachable*.
+    // A line whose `hit` is false only declares the assertion. The SDKs disagree on the `condition`
+    // of such a line, and on that of an *unreachable*. So read that field only for the other cases.
     let outcome = match kind {
         _ if !flag("hit")? => AssertionOutcome::Declared,
         Reachable | LogSometimes => AssertionOutcome::Met,

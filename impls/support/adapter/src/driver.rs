@@ -8,10 +8,19 @@
 //!   > {"type":"close","client":7}
 //! ```
 //!
-//! One driver serves all clients, and answers in any order. If it exits or breaks the protocol, its
-//! open operations end with `info`, and it is restarted. Such a failure says nothing about the
-//! system. But a response that is lost in this way may have been wrong, so
+//! One driver process serves many clients, and answers in any order. If it exits or breaks the
+//! protocol, its open operations end with `info`, and it is restarted. Such a failure says nothing
+//! about the system. But a response that is lost in this way may have been wrong, so
 //! [`Driver::unreadable_answer`] reports it.
+//!
+//! The types, from the outside in:
+//!
+//! - `DriverClient` is one client of the workload. At its first operation, it sends `open` to one
+//!   of the processes.
+//! - `Driver` is the pool of those processes, usually just one. Each has a `DriverSlot`, in which
+//!   it is started and restarted on demand.
+//! - `DriverProcess` is one running process. One task writes the requests to its input. Another
+//!   reads its output, and hands each response to the caller that waits for it in `OpenRequests`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -63,6 +72,7 @@ pub struct Driver {
     command: CommandLine,
     folder: PathBuf,
     log: PathBuf,
+    /// The address of each node, by its name.
     nodes: BTreeMap<String, String>,
     slots: Vec<tokio::sync::Mutex<DriverSlot>>,
     next_client: AtomicU64,
@@ -76,7 +86,7 @@ pub struct Driver {
 /// The place of one driver process, with the time of its last start.
 #[derive(Debug, Default)]
 struct DriverSlot {
-    session: Option<Arc<DriverProcess>>,
+    process: Option<Arc<DriverProcess>>,
     started: Option<Instant>,
 }
 
@@ -96,6 +106,7 @@ struct ExitLog {
 struct DriverEnd {
     /// The reason, as the rest of a sentence that begins with `the driver`.
     why: String,
+    /// True if the driver had a response from the system, but failed to pass it on.
     has_lost_answer: bool,
 }
 
@@ -169,12 +180,14 @@ type DriverResult = Result<(Completion, Option<String>), String>;
 /// A running driver.
 #[derive(Debug)]
 struct DriverProcess {
+    /// The queue of lines for the driver's input.
     lines: mpsc::UnboundedSender<String>,
-    waiting: Arc<Mutex<OpenRequests>>,
+    open_requests: Arc<Mutex<OpenRequests>>,
     /// The tasks that read and write the pipes. Dropping them ends the driver.
     _tasks: JoinSet<()>,
 }
 
+/// The requests that wait for a response from one process, each with the channel to its caller.
 #[derive(Debug, Default)]
 struct OpenRequests {
     senders: HashMap<RequestKey, oneshot::Sender<DriverResult>>,
@@ -221,7 +234,7 @@ impl Driver {
     /// Starts the first driver, to find common mistakes early. The error is for the driver's
     /// author.
     pub async fn begin(&self) -> Result<(), String> {
-        self.session(0).await.map(drop)
+        self.process(0).await.map(drop)
     }
 
     /// Returns how often drivers were restarted, and the first reason.
@@ -245,27 +258,25 @@ impl Driver {
     /// Returns the text of [`Driver::troubles`] if the driver keeps failing and has never performed
     /// an operation.
     pub fn gives_up(&self) -> Option<String> {
-        let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
+        let is_hopeless = |exits: &ExitLog| !exits.has_served && exits.count >= EXITS_MAX;
         let hopeless = is_hopeless(&self.exits.lock());
         hopeless.then(|| self.troubles())?
     }
 
     /// Finds a node by its name or its address.
-    fn find_node(&self, place: &str) -> Option<NodeNumber> {
-        let (name, _) = self
-            .nodes
-            .iter()
-            .find(|(name, address)| *name == place || *address == place)?;
+    fn find_node(&self, wanted: &str) -> Option<NodeNumber> {
+        let mut nodes = self.nodes.iter();
+        let (name, _) = nodes.find(|(name, address)| *name == wanted || *address == wanted)?;
         parse_node(name)
     }
 
     /// Returns the driver process in this slot, and starts it if necessary.
-    async fn session(&self, index: usize) -> Result<Arc<DriverProcess>, String> {
+    async fn process(&self, index: usize) -> Result<Arc<DriverProcess>, String> {
         let mut slot = self.slots[index].lock().await;
-        if let Some(session) = &slot.session
-            && session.waiting.lock().ended.is_none()
+        if let Some(process) = &slot.process
+            && process.open_requests.lock().ended.is_none()
         {
-            return Ok(Arc::clone(session));
+            return Ok(Arc::clone(process));
         }
         // Do not restart a failing driver in a tight loop.
         if let Some(started) = slot.started {
@@ -274,7 +285,7 @@ impl Driver {
         slot.started = Some(Instant::now());
         // `track_fds` passes the result on, and records if the harness has run out of file
         // descriptors.
-        let session = track_fds(self.start()).map_err(|error| {
+        let process = track_fds(self.spawn()).map_err(|error| {
             let program = self.command.program.display();
             format!("the driver {program} cannot be started: {error}")
         })?;
@@ -283,19 +294,20 @@ impl Driver {
             nodes: &self.nodes,
         };
         let limit = start_limit(&self.command);
-        let answer = timeout(limit, session.request(RequestKey::Hello, &hello)).await;
+        let answer = timeout(limit, process.request(RequestKey::Hello, &hello)).await;
         let hint = "does it flush its output?";
         let late = |_| format!("the driver did not answer `hello` within {limit:?}; {hint}");
         answer.map_err(late)??;
-        let session = Arc::new(session);
-        slot.session = Some(Arc::clone(&session));
-        Ok(session)
+        let process = Arc::new(process);
+        slot.process = Some(Arc::clone(&process));
+        Ok(process)
     }
 
-    fn start(&self) -> io::Result<DriverProcess> {
+    /// Spawns a driver process, and the tasks that write to it and read from it.
+    fn spawn(&self) -> io::Result<DriverProcess> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         // The log is shared with earlier drivers. This driver's output begins at its current end.
-        let from = log.metadata()?.len();
+        let log_start = log.metadata()?.len();
         let mut command = crate::command::new_command(&self.command, &self.folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(log).spawn()?;
@@ -303,31 +315,33 @@ impl Driver {
         let (input, output) = streams.expect("both are piped");
 
         let (lines, to_write) = mpsc::unbounded_channel();
-        let waiting = Arc::<Mutex<OpenRequests>>::default();
+        let open_requests = Arc::<Mutex<OpenRequests>>::default();
         let mut tasks = JoinSet::new();
         let writing: BoxFuture<'static, ()> = Box::pin(write_lines(input, to_write));
         tasks.spawn(writing);
 
-        let (shared, troubles) = (Arc::clone(&waiting), Arc::clone(&self.exits));
+        let (readers_requests, exits) = (Arc::clone(&open_requests), Arc::clone(&self.exits));
         let log = self.log.clone();
         let reading: BoxFuture<'static, ()> = Box::pin(async move {
-            let end = match read_replies(output, &shared).await {
-                Some(wrong) => wrong,
-                None => describe_exit(child, &log, from).await,
+            let end = match read_replies(output, &readers_requests).await {
+                Some(protocol_error) => protocol_error,
+                None => describe_exit(child, &log, log_start).await,
             };
-            troubles.lock().add(&end);
+            exits.lock().add(&end);
+
             // The driver has ended, so fail all of its open requests.
-            let (mut waiting, why) = (shared.lock(), format!("the driver {}", end.why));
-            for (_, sender) in waiting.senders.drain() {
+            let mut requests = readers_requests.lock();
+            let why = format!("the driver {}", end.why);
+            for (_, sender) in requests.senders.drain() {
                 let _ = sender.send(Err(why.clone()));
             }
-            waiting.ended = Some(why);
+            requests.ended = Some(why);
         });
         tasks.spawn(reading);
 
         Ok(DriverProcess {
             lines,
-            waiting,
+            open_requests,
             _tasks: tasks,
         })
     }
@@ -342,8 +356,12 @@ async fn write_lines(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<S
     }
 }
 
-/// Delivers responses until the driver exits or breaks the protocol. Returns `None` if it exited.
-async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Option<DriverEnd> {
+/// Delivers responses until the driver breaks the protocol, and returns how it did. Returns `None`
+/// if its output ends first, as at an exit.
+async fn read_replies(
+    output: ChildStdout,
+    open_requests: &Mutex<OpenRequests>,
+) -> Option<DriverEnd> {
     let mut output = BufReader::new(output);
     let mut line = Vec::new();
     loop {
@@ -363,7 +381,7 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
         if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING.as_bytes()) {
             continue;
         }
-        if let Err(why) = handle_reply(&line, waiting) {
+        if let Err(why) = handle_reply(&line, open_requests) {
             return Some(DriverEnd {
                 why,
                 has_lost_answer: may_be_response(&line),
@@ -380,7 +398,7 @@ fn may_be_response(line: &[u8]) -> bool {
 
 /// Parses one line of a driver, and completes the request that it responds to. The error says how
 /// the line breaks the protocol.
-fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String> {
+fn handle_reply(line: &[u8], open_requests: &Mutex<OpenRequests>) -> Result<(), String> {
     let wrote = |problem: &str| {
         let text = String::from_utf8_lossy(line.trim_ascii());
         format!("wrote `{text:.200}`, {problem}")
@@ -392,8 +410,8 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
     })?;
     let require =
         |field: Option<u64>, name| field.ok_or_else(|| wrote(&format!("which lacks `{name}`")));
-    let of_client = || require(answer.client, "client").map(RequestKey::Open);
-    let of_id = || require(answer.id, "id").map(RequestKey::Invoke);
+    let key_of_open = || require(answer.client, "client").map(RequestKey::Open);
+    let key_of_invoke = || require(answer.id, "id").map(RequestKey::Invoke);
     let error_or = |default: &str| answer.error.as_deref().unwrap_or(default).to_owned();
 
     let (key, completion) = match answer.kind.as_str() {
@@ -406,22 +424,22 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
                 "speaks version {version} of the protocol, not {VERSION}"
             ));
         }
-        "open_ok" => (of_client()?, Completion::Ok(Value::Null)),
-        "ok" => (of_id()?, Completion::Ok(answer.value.clone())),
+        "open_ok" => (key_of_open()?, Completion::Ok(Value::Null)),
+        "ok" => (key_of_invoke()?, Completion::Ok(answer.value.clone())),
         // A `fail` without an id responds to `open`.
         "fail" if answer.id.is_none() => {
             let why = error_or("the client could not be opened");
-            (of_client()?, Completion::Fail(why))
+            (key_of_open()?, Completion::Fail(why))
         }
         // By the drivers' protocol, a `fail` without an error means that the system was available
         // and said no, as when a cas finds another value.
         "fail" => match answer.error.clone() {
-            Some(why) => (of_id()?, Completion::Fail(why)),
-            None => (of_id()?, Completion::Refused("refused".to_owned())),
+            Some(why) => (key_of_invoke()?, Completion::Fail(why)),
+            None => (key_of_invoke()?, Completion::Refused("refused".to_owned())),
         },
         "info" => {
             let why = error_or("the driver does not know the outcome");
-            (of_id()?, Completion::Info(why))
+            (key_of_invoke()?, Completion::Info(why))
         }
         _ => {
             let problem = "whose type is not hello_ok, open_ok, ok, fail or info";
@@ -429,7 +447,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
         }
     };
 
-    let sender = waiting.lock().senders.remove(&key);
+    let sender = open_requests.lock().senders.remove(&key);
     let sender =
         sender.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
     // The client may have given up.
@@ -438,19 +456,19 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
 }
 
 /// Describes how a driver ended, with the cause from its log.
-async fn describe_exit(mut child: Child, log: &Path, from: u64) -> DriverEnd {
+async fn describe_exit(mut child: Child, log: &Path, log_start: u64) -> DriverEnd {
     // A driver that closed its output is useless even if it is still running.
     let _ = child.start_kill();
     let how = match child.wait().await {
         Ok(status) => describe_status(status),
         Err(error) => format!("ended: {error}"),
     };
-    let lines = lines_from(log, from);
+    let lines = lines_from(log, log_start);
     let unsendable = lines.iter().find(|it| it.starts_with(UNSENDABLE_ANSWER));
     let has_lost_answer = unsendable.is_some();
 
-    // Other threads may have logged something after the unsendable response, which is the real
-    // cause.
+    // `cause_in` picks the line that best explains an exit. But an unsendable response is the real
+    // cause, whatever other threads have logged after it. So then accept only a line that names it.
     let cause = cause_in(&lines).filter(|it| !has_lost_answer || it.contains(UNSENDABLE_ANSWER));
     let cause = cause.or_else(|| unsendable.cloned());
     let why = match cause.or_else(|| log_tail(lines, 1).pop()) {
@@ -464,14 +482,15 @@ async fn describe_exit(mut child: Child, log: &Path, from: u64) -> DriverEnd {
 }
 
 impl DriverProcess {
+    /// Sends a request, and waits for the response with this key.
     async fn request(&self, key: RequestKey, request: &DriverRequest<'_>) -> DriverResult {
         let (answer, answered) = oneshot::channel();
         {
-            let mut waiting = self.waiting.lock();
-            if let Some(why) = &waiting.ended {
+            let mut open_requests = self.open_requests.lock();
+            if let Some(why) = &open_requests.ended {
                 return Err(why.clone());
             }
-            waiting.senders.insert(key, answer);
+            open_requests.senders.insert(key, answer);
         }
         self.send(request);
         let gone = |_| Err("the driver has exited".to_owned());
@@ -489,21 +508,24 @@ impl DriverProcess {
 pub struct DriverClient {
     driver: Arc<Driver>,
     node: NodeNumber,
+    /// The node that answered the last operation. After a redirect, that differs from `node`.
     answered_by: NodeNumber,
     address: String,
     timeout: Duration,
+    /// `None` before the first operation, and after the process has ended.
     open: Option<OpenClient>,
 }
 
+/// A client that a driver process has opened. Dropping it sends `close`.
 struct OpenClient {
-    session: Arc<DriverProcess>,
+    process: Arc<DriverProcess>,
     client: u64,
 }
 
 impl Drop for OpenClient {
     fn drop(&mut self) {
         let client = self.client;
-        self.session.send(&DriverRequest::Close { client });
+        self.process.send(&DriverRequest::Close { client });
     }
 }
 
@@ -528,15 +550,15 @@ impl DriverClient {
         let client = self.driver.next_client.fetch_add(1, Ordering::Relaxed);
         // Spread the clients evenly over the driver processes.
         let index = client as usize % self.driver.slots.len();
-        let session = self.driver.session(index).await?;
+        let process = self.driver.process(index).await?;
         let request = DriverRequest::Open {
             client,
             node: &node_name(self.node),
             address: &self.address,
         };
-        match session.request(RequestKey::Open(client), &request).await? {
+        match process.request(RequestKey::Open(client), &request).await? {
             (Completion::Fail(why), _) => Err(why),
-            _ => Ok(OpenClient { session, client }),
+            _ => Ok(OpenClient { process, client }),
         }
     }
 
@@ -544,7 +566,7 @@ impl DriverClient {
         self.answered_by = self.node;
         let limit = self.timeout;
         let deadline = Instant::now() + limit;
-        let OpenClient { session, client } = match &self.open {
+        let OpenClient { process, client } = match &self.open {
             Some(open) => open,
             // Until `open` succeeds, the operation has not been sent, so an error is a definite
             // failure.
@@ -565,21 +587,22 @@ impl DriverClient {
             key: &invocation.key,
             value: &invocation.value,
         };
-        let reply = session.request(RequestKey::Invoke(id), &request);
+        let reply = process.request(RequestKey::Invoke(id), &request);
 
-        // If an operation is only acknowledged, the driver's value is replaced by null. For a null
-        // result, the history repeats the argument.
+        // The response to an operation such as a write is only an acknowledgement, and a driver may
+        // put anything into its value. The history must have the argument instead. So replace the
+        // value with null, for which the workload records the argument.
         let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
-        let keeps_argument =
-            is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;
+        let has_argument = invocation.value != Value::Null;
+        let ignores_value = is_ack && has_argument && !self.driver.has_own_operations;
         match tokio::time::timeout_at(deadline, reply).await {
-            Ok(Ok((completion, place))) => {
-                self.answered_by = place
+            Ok(Ok((completion, answered_by))) => {
+                self.answered_by = answered_by
                     .and_then(|it| self.driver.find_node(&it))
                     .unwrap_or(self.node);
                 self.driver.exits.lock().has_served = true;
                 match completion {
-                    Completion::Ok(_) if keeps_argument => Completion::Ok(Value::Null),
+                    Completion::Ok(_) if ignores_value => Completion::Ok(Value::Null),
                     completion => completion,
                 }
             }

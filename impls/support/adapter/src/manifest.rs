@@ -1,6 +1,22 @@
 //! Reads a `system.toml`, which describes how the nodes of a system start, when they are ready, and
 //! which program is the client. Errors have a line and a column. Unknown fields are refused, so
 //! that no option is silently ignored.
+//!
+//! A manifest has one of three sources, and `parse` does the work for all of them:
+//!
+//! | source | constructor |
+//! |---|---|
+//! | the user's file | `read`, `read_with` |
+//! | the user's file, with the services of a Compose file | `read_with_services` |
+//! | a text that is *shipped* inside Tribunal, such as that for etcd | `shipped`, `shipped_with` |
+//!
+//! *Chosen* settings are those of `--set`, which override the defaults in the file. The `with_…`
+//! methods return a changed copy of a manifest.
+//!
+//! The other methods turn the manifest's commands into command lines. They fill in placeholders
+//! such as `{address}`, and look for programs. Each service has its own folders for programs, and a
+//! manifest with a single `[node]` counts as one service. A method that is given neither a service
+//! nor a node uses `client_service`, the service to which clients send their requests.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -22,6 +38,9 @@ pub const FILE: &str = "system.toml";
 
 const VERSION: u32 = 1;
 
+/// The value of `compose_services` for a manifest without a Compose file.
+const NO_COMPOSE_SERVICES: &str = "";
+
 /// The folder within a run that holds the files of a built-in manifest.
 pub(crate) const SHIPPED_FOLDER: &str = "system";
 
@@ -30,8 +49,8 @@ pub(crate) const SHIPPED_FOLDER: &str = "system";
 pub struct Manifest {
     /// The absolute path of the file, or the name of a built-in manifest.
     pub path: PathBuf,
-    /// The manifest's folder. If a built-in manifest has further files, they are written within the
-    /// folder of each run.
+    /// The manifest's folder, for which the placeholder `{here}` stands. If a built-in manifest has
+    /// further files, each run gets a copy of them, and this path is relative to the run's folder.
     pub here: PathBuf,
     /// The fields of the file.
     pub says: ManifestSchema,
@@ -60,7 +79,7 @@ impl Manifest {
         };
         let unreadable = |error| format!("{}: {error}", file.display());
         let text = std::fs::read_to_string(&file).map_err(unreadable)?;
-        let says = read_named(&file, &text, chosen)?;
+        let says = parse_without_compose(&file, &text, chosen)?;
         let path = file.canonicalize().map_err(unreadable)?;
         let here = path.parent().unwrap_or(Path::new("/")).to_owned();
         Ok(Manifest { path, here, says })
@@ -75,8 +94,7 @@ impl Manifest {
         services: &str,
         chosen: &Settings,
     ) -> Result<Manifest, String> {
-        let says =
-            read_over(text, services, chosen).map_err(|mistake| mistake.in_file(file, text))?;
+        let says = parse(text, services, chosen).map_err(|error| error.in_file(file, text))?;
 
         // Resolve only the folder: for a symbolic link, Compose uses the link's folder, not its
         // target's.
@@ -100,7 +118,7 @@ impl Manifest {
     pub fn shipped_with(name: &str, chosen: &Settings) -> Option<Result<Manifest, String>> {
         let (name, text) = MANIFESTS.iter().find(|(known, _)| *known == name)?;
         let path = PathBuf::from(name);
-        let says = read_named(&path, text, chosen);
+        let says = parse_without_compose(&path, text, chosen);
         let has_files = !shipped::files_of(name).is_empty();
         // A manifest without files never uses `{here}`, so any existing folder will do.
         let here = PathBuf::from(if has_files { SHIPPED_FOLDER } else { "/" });
@@ -170,19 +188,19 @@ impl Manifest {
         chosen.extend(changed.clone());
         let text = &self.says.text;
         let says = match &*self.says.compose_services {
-            "" => read_named(&self.path, text, &chosen)?,
+            NO_COMPOSE_SERVICES => parse_without_compose(&self.path, text, &chosen)?,
             services => {
-                read_over(text, services, &chosen).map_err(|it| it.in_file(&self.path, text))?
+                parse(text, services, &chosen).map_err(|it| it.in_file(&self.path, text))?
             }
         };
-        let changed = Manifest {
+        let reparsed = Manifest {
             says,
             ..self.clone()
         };
 
         // Parsing the text again has reset the node counts, so restore them.
         let services = self.says.services().filter_map(Service::in_stack);
-        changed.with_node_counts(&services.map(|it| (it.name.clone(), it.count)).collect())
+        reparsed.with_node_counts(&services.map(|it| (it.name.clone(), it.count)).collect())
     }
 
     /// The values of the placeholders for a node.
@@ -194,7 +212,8 @@ impl Manifest {
         }
     }
 
-    /// The path of a command's program, which may only depend on the manifest's folder.
+    /// Finds the program of a command. The program is the same for all nodes, because the
+    /// placeholders of a node are not filled in its name.
     #[doc(hidden)] // only for programs of earlier releases
     pub fn program_of(&self, command: &Command<Template>) -> Result<PathBuf, String> {
         self.command_program(self.says.client_service(), command)
@@ -206,6 +225,7 @@ impl Manifest {
         let Some(program) = service.program() else {
             return Vec::new();
         };
+        // The key `programs` lists the other programs that the node's command starts.
         let others = program.programs.iter();
         let others = others.flat_map(|name| self.service_program(service, name));
         let main = self.command_program(service, &program.command);
@@ -259,14 +279,16 @@ impl Manifest {
         self.says.client_service().path_variable(&self.here)
     }
 
-    /// The folders that are searched for the programs of drivers and tests. The manifest's folders
-    /// come first, newest version first. `PATH` comes last, or where the manifest has `$PATH`.
+    /// The folders that are searched for the programs of drivers and tests. Those of the key `path`
+    /// come first. If a pattern such as `postgresql/*/bin` matches several, the newest version
+    /// leads. The folders of `PATH` come last, or where that key has `$PATH`.
     pub fn path(&self) -> Vec<PathBuf> {
         self.says.client_service().search_path(&self.here)
     }
 
-    /// Finds the program of a command. A name with a slash is relative to the manifest's folder.
-    /// The error for a missing program includes `needs`, the command that installs it.
+    /// Finds a program by name, in the folders of `path`. A name with a slash is relative to the
+    /// manifest's folder instead. The error for a missing program includes `needs`, the command
+    /// that installs it, unless that is empty.
     pub fn program(&self, name: &str, needs: &str) -> Result<PathBuf, String> {
         self.find_program(self.says.client_service(), name, needs)
     }
@@ -286,7 +308,7 @@ impl Manifest {
         name: &str,
         needs: &str,
     ) -> Result<PathBuf, String> {
-        let places = || {
+        let candidates = || {
             service
                 .search_path(&self.here)
                 .into_iter()
@@ -294,7 +316,7 @@ impl Manifest {
         };
         let found = match name.contains('/') {
             true => Some(self.here.join(name)).filter(|path| path.exists()),
-            false => places().find(|place| place.is_file()),
+            false => candidates().find(|path| path.is_file()),
         };
         found.ok_or_else(|| {
             let hint = match needs {
@@ -317,52 +339,62 @@ fn write_shipped_files(system: &str, folder: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Like [`read`], with errors that name the file.
-fn read_named(file: &Path, text: &str, chosen: &Settings) -> Result<ManifestSchema, String> {
+/// Like `parse`, for a manifest without a Compose file. Every chosen setting must then be declared
+/// in the manifest. Errors name `file`.
+fn parse_without_compose(
+    file: &Path,
+    text: &str,
+    chosen: &Settings,
+) -> Result<ManifestSchema, String> {
     check_chosen(file, text, chosen)?;
-    read(text, chosen).map_err(|mistake| mistake.in_file(file, text))
+    parse(text, NO_COMPOSE_SERVICES, chosen).map_err(|error| error.in_file(file, text))
 }
 
-/// Parses a manifest, and checks that its parts fit together.
-fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
-    read_over(text, "", chosen)
-}
-
-/// Like [`read`], with the services of its Compose file.
-fn read_over(
+/// Parses a manifest, and checks that its parts fit together. `compose_services` is further TOML,
+/// with a table `[service.NAME]` for each service of the manifest's Compose file.
+fn parse(
     text: &str,
     compose_services: &str,
     chosen: &Settings,
 ) -> Result<ManifestSchema, TomlError> {
-    // Expand the raw TOML first, and then read it into the schema.
+    // First complete the raw TOML: add the services of the Compose file, copy the keys of each
+    // built-in manifest that a service names with `from`, and fill in the settings.
     let mut fields = toml_fields::parse(text)?;
     add_compose_services(&mut fields, compose_services)?;
     expand_shipped_services(&mut fields)?;
     apply_settings(&mut fields, chosen)?;
+
+    // Read the `[service.NAME]` tables apart from the rest. `set_services` joins them again.
     let services = take_services(&mut fields)?;
     let mut says: ManifestSchema = toml_fields::read_fields(fields)?;
     says.compose_services = compose_services.to_owned();
-    let mistake = |(field, what)| TomlError {
+
+    // Most checks return the name of the wrong field and a message. Find that field's position.
+    let at_field = |(field, what)| TomlError {
         what,
         at: field_offset(text, field),
     };
 
     if says.version != VERSION {
         let what = format!("expected version = {VERSION}, not {}", says.version);
-        return Err(mistake(("version", what)));
+        return Err(at_field(("version", what)));
     }
-    says.check_operations().map_err(mistake)?;
+    says.check_operations().map_err(at_field)?;
     // The position for errors about `client.services`: that key, or else its table.
     let clients_at = field_offset(text, "services").or_else(|| field_offset(text, "client"));
     says.set_services(services, clients_at.unwrap_or(0))?;
     says.check_service_tables()?;
-    let has_count = field_offset(text, "nodes").is_some();
-    says.name_nodes(has_count).map_err(mistake)?;
-    says.apply_localhost_ports(has_count).map_err(mistake)?;
-    says.check().map_err(mistake)?;
+
+    // Lists of host names or of ports imply a number of nodes, unless the file states one.
+    let states_node_count = field_offset(text, "nodes").is_some();
+    says.name_nodes(states_node_count).map_err(at_field)?;
+    says.apply_localhost_ports(states_node_count)
+        .map_err(at_field)?;
+    says.check().map_err(at_field)?;
 
     says.text = text.to_owned();
-    // Without a `level` of its own, the manifest takes the level that its client promises.
+    // Without a `level` of its own, the manifest takes the isolation level that its client
+    // promises.
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));
     Ok(says)

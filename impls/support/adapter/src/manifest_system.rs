@@ -9,6 +9,16 @@
 //! A manifest has either one `[node]`, or a *stack* of several services, such as an application and
 //! its database. The code treats `[node]` as a single service. *Remote* nodes run elsewhere, and
 //! the harness only controls them with the manifest's commands.
+//!
+//! A run first calls `prepare`, which writes the nodes' files and creates the driver. It then
+//! starts each node with `command`, polls `status` until the node is ready, and gets its clients
+//! from `client`. Most other methods only look something up in the manifest.
+//!
+//! | module | content |
+//! |---|---|
+//! | `node` | the command lines and files of one node |
+//! | `changes` | the settings of a node after a restart, an upgrade or a change of members |
+//! | `start_changes` | the settings and arguments with which a script starts a node |
 
 mod changes;
 mod node;
@@ -60,35 +70,45 @@ pub struct ManifestSystem {
     /// settings.
     nodes: NodeManifests,
     /// The program of the driver, if the run has one.
-    driver: Option<PathBuf>,
+    driver_program: Option<PathBuf>,
     /// The run's driver. `prepare` sets it once the run has a folder.
-    running: OnceLock<Arc<Driver>>,
-    /// The last result of the `leader` probe. Once a probe has succeeded, the success is kept.
-    leader_probe: Mutex<Option<Result<(), String>>>,
+    driver: OnceLock<Arc<Driver>>,
+    leader_probes: Mutex<LeaderProbes>,
     /// True if the workload's operations are defined by the user.
     has_own_operations: bool,
     /// The name of the workload, for the driver.
     workload: Option<String>,
 }
 
+/// The results so far of the manifest's `leader` probe, which passes at a node that leads. If it
+/// never passes, the report says so.
+#[derive(Clone, Debug, Default, PartialEq)]
+enum LeaderProbes {
+    #[default]
+    NoneSent,
+    /// No probe has passed. The text has the node and the reason of the latest failure.
+    AllFailed(String),
+    SomePassed,
+}
+
 impl ManifestSystem {
     /// Creates the system of a manifest. For a missing program, the error says how to install it.
     pub fn new(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
         let client = &manifest.says.client;
-        let driver = client
+        let name = client
             .command
             .0
             .first()
             .map(|word| word.fill(&manifest.here));
         // `modules` lists the Python modules that the driver imports. If there are any, look for an
         // interpreter that has them.
-        let driver = driver.map(|name| match client.modules.is_empty() {
+        let program = name.map(|name| match client.modules.is_empty() {
             true => manifest.program(&name, &client.needs),
             false => find_python(&manifest, &name),
         });
         let system = ManifestSystem::without_driver(Arc::clone(&manifest))?;
         Ok(ManifestSystem {
-            driver: driver.transpose()?,
+            driver_program: program.transpose()?,
             ..system
         })
     }
@@ -98,9 +118,9 @@ impl ManifestSystem {
         let nodes = NodeManifests::new(&manifest)?;
         Ok(ManifestSystem {
             nodes,
-            driver: None,
-            running: OnceLock::new(),
-            leader_probe: Mutex::default(),
+            driver_program: None,
+            driver: OnceLock::new(),
+            leader_probes: Mutex::default(),
             has_own_operations: false,
             workload: None,
             manifest,
@@ -151,8 +171,8 @@ impl ManifestSystem {
         // If the nodes share `localhost`, each has its own ports, and the probe must use this
         // node's.
         let ports = self.manifest.says.localhost_ports();
-        let moved = ports.map(|ports| probe.for_node(ports, plan.node));
-        let probe = moved.as_ref().unwrap_or(probe);
+        let probe_with_own_ports = ports.map(|ports| probe.for_node(ports, plan.node));
+        let probe = probe_with_own_ports.as_ref().unwrap_or(probe);
 
         let limit = probe_timeout(self.manifest.says.service_of(plan.node), probe);
         let answer = timeout(limit, probe.probe(self.manifest.context(plan))).await;
@@ -220,7 +240,8 @@ impl ManifestSystem {
     }
 }
 
-/// Checks that the programs of a manifest exist, except those of the driver and the tests.
+/// Checks that the programs of a manifest exist, except those of the driver and the tests. Settings
+/// can change the commands, so the child modules call this for each set of settings.
 fn find_programs(manifest: &Manifest) -> Result<(), String> {
     for service in manifest.says.services() {
         let inventory = service.inventory();
@@ -313,16 +334,18 @@ impl System for ManifestSystem {
             if let Some(leader) = service.leader {
                 let answer = self.probe_term(leader, plan).await;
                 status.leads = answer.is_ok();
-                status.epoch = answer.clone().unwrap_or_default().unwrap_or(0);
+                if let Ok(Some(term)) = answer {
+                    status.epoch = term;
+                }
 
-                // Keep a success, so that `troubles` complains only if no node has ever led.
-                let mut last = self.leader_probe.lock();
-                if *last != Some(Ok(())) {
-                    *last = Some(
-                        answer
-                            .map(drop)
-                            .map_err(|why| format!("{}: {why}", node_name(plan.node))),
-                    );
+                let mut probes = self.leader_probes.lock();
+                if *probes != LeaderProbes::SomePassed {
+                    *probes = match answer {
+                        Ok(_) => LeaderProbes::SomePassed,
+                        Err(why) => {
+                            LeaderProbes::AllFailed(format!("{}: {why}", node_name(plan.node)))
+                        }
+                    };
                 }
             }
             Ok(status)
@@ -422,20 +445,20 @@ impl System for ManifestSystem {
                     write_files(plan, node.files())?;
                 }
             }
-            let Some(program) = self.driver.clone() else {
+            let Some(program) = self.driver_program.clone() else {
                 return Ok(());
             };
 
             let command = self.driver_command(program, folder)?;
-            let places = (folder.to_owned(), folder.join(DRIVER_LOG));
+            let folder_and_log = (folder.to_owned(), folder.join(DRIVER_LOG));
             let nodes = plans.iter().filter(|plan| self.has_clients(plan.node));
             let nodes = nodes.map(|plan| (plan.node, self.address(plan)));
             let processes = self.manifest.says.client.processes.0;
-            let mut driver = Driver::new(command, places, nodes.collect(), processes);
+            let mut driver = Driver::new(command, folder_and_log, nodes.collect(), processes);
             if self.has_own_operations {
                 driver = driver.with_own_operations();
             }
-            let _ = self.running.set(Arc::new(driver));
+            let _ = self.driver.set(Arc::new(driver));
             Ok(())
         })
     }
@@ -446,7 +469,7 @@ impl System for ManifestSystem {
 
     fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
-            match self.running.get() {
+            match self.driver.get() {
                 Some(driver) => driver.begin().await,
                 None => Ok(()),
             }
@@ -497,27 +520,30 @@ impl System for ManifestSystem {
     /// Returns the problems for the report that are not the system's fault: a driver that has
     /// exited, or a `leader` probe that has never passed.
     fn troubles(&self) -> Vec<String> {
-        let driver = self.running.get().and_then(|driver| driver.troubles());
-        let leaderless = self.leader_probe.lock().clone().and_then(Result::err);
-        let leaderless = leaderless.map(|why| format!("no node reported that it leads: {why}"));
+        let driver = self.driver.get().and_then(|driver| driver.troubles());
+        let leaderless = match &*self.leader_probes.lock() {
+            LeaderProbes::AllFailed(why) => Some(format!("no node reported that it leads: {why}")),
+            LeaderProbes::NoneSent | LeaderProbes::SomePassed => None,
+        };
         driver.into_iter().chain(leaderless).collect()
     }
 
+    /// Describes the first response that the driver lost, and that the history therefore lacks.
     fn unreadable_answer(&self) -> Option<String> {
-        self.running.get()?.unreadable_answer()
+        self.driver.get()?.unreadable_answer()
     }
 
     /// Returns the reason to end the run, if the driver keeps exiting and has never performed an
     /// operation.
     fn gives_up(&self) -> Option<String> {
-        self.running.get()?.gives_up()
+        self.driver.get()?.gives_up()
     }
 
     fn client(&self, plan: &NodePlan, _: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
-        match self.running.get() {
+        match self.driver.get() {
             Some(driver) => {
-                let (driver, at) = (Arc::clone(driver), (plan.node, self.address(plan)));
-                Box::new(DriverClient::new(driver, at, options.timeout))
+                let node = (plan.node, self.address(plan));
+                Box::new(DriverClient::new(Arc::clone(driver), node, options.timeout))
             }
             None => Box::new(UnpreparedClient(plan.node)),
         }

@@ -42,8 +42,10 @@ const LOG_LINE_BYTES_MAX: u64 = 1_000;
 pub struct ModelProcess {
     input: ChildStdin,
     output: BufReader<ChildStdout>,
+    /// The buffer for a request, and then for its reply.
     line: Vec<u8>,
     watched: Arc<Watched>,
+    /// The thread that reads the model's standard error, and returns its last lines.
     log: Option<JoinHandle<Vec<String>>>,
 }
 
@@ -53,7 +55,8 @@ struct Watched {
     /// The model's process. `None` once it has been waited for, because its id may then belong to
     /// another process.
     child: Mutex<Option<Child>>,
-    /// The number of requests plus replies. It is odd while a request is open.
+    /// The number of requests plus replies. This one number tells the watchdog whether a request is
+    /// open, and whether the model has made progress since the last tick.
     messages: AtomicU64,
     /// True if the watchdog has killed the model.
     is_late: AtomicBool,
@@ -193,9 +196,10 @@ impl Watched {
             return "ended".to_owned();
         };
 
-        // An interpreter closes its output just before it exits. Wait, so that the kill does not
-        // replace its exit status.
-        if self.messages.load(Relaxed) % 2 == 1 && !self.is_late.load(Relaxed) {
+        // With a request open, and no timeout, the model has probably closed its output. An
+        // interpreter does that just before it exits. Wait, so that the kill does not replace its
+        // exit status.
+        if is_request_open(self.messages.load(Relaxed)) && !self.is_late.load(Relaxed) {
             thread::sleep(TICK);
         }
         kill_group(&mut child);
@@ -204,6 +208,11 @@ impl Watched {
             Err(error) => format!("ended: {error}"),
         }
     }
+}
+
+/// Returns whether a request awaits its reply, after this many requests plus replies.
+fn is_request_open(messages: u64) -> bool {
+    messages % 2 == 1
 }
 
 /// The watchdog. Kills the model when a request has been open for too long, and returns when the
@@ -219,7 +228,7 @@ fn watch(watched: &Weak<Watched>) {
         let messages = watched.messages.load(Relaxed);
         waited += TICK;
         // Restart the count after any progress, and while no request is open.
-        if messages != last || messages % 2 == 0 {
+        if messages != last || !is_request_open(messages) {
             (last, waited) = (messages, Duration::ZERO);
         }
         if waited >= watched.reply_limit() {

@@ -162,8 +162,9 @@ fn first_exception(mut file: &File) -> io::Result<Option<String>> {
 
 fn begins_exception(line: &str) -> bool {
     let is_panic = rust_panic::find_report(line) == Some(0);
-    let is_forgotten = line.contains("RuntimeWarning: coroutine") && line.contains("never awaited");
-    is_panic || is_forgotten || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
+    // Python only warns of a forgotten `await`, although that part of the checker has never run.
+    let lacks_await = line.contains("RuntimeWarning: coroutine") && line.contains("never awaited");
+    is_panic || lacks_await || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
 }
 
 fn beginning_of(file: File) -> io::Result<String> {

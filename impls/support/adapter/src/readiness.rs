@@ -1,4 +1,16 @@
-//! Probes, which check from outside whether a node is ready, or whether it leads.
+//! Probes, which check from outside whether a node is ready, or whether it leads. The user writes
+//! them in a manifest:
+//!
+//! ```text
+//! ready = { http = "7000/health" }
+//! ready = { log = "ready to serve" }
+//! ```
+//!
+//! Such a table is read as `ProbeFields`, and becomes a `NodeProbe`. `NodeProbe::probe` makes one
+//! try. The caller limits its time, and repeats it.
+//!
+//! After a partition, two nodes may both claim to lead. So the pattern of a probe for the leader
+//! can capture the node's term, as `^leader (?<term>\d+)` does, and the highest term wins.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,12 +31,13 @@ use crate::system::{BoxFuture, NodeNumber};
 use crate::template::{Template, TemplateContext};
 use crate::toml_fields::parsed_from_text;
 
-/// The line in a node's log that marks a start. A line that shows that the node is ready counts
-/// only after the last start.
+/// The line that the harness adds to a node's log at each start. A probe reads only the lines after
+/// the last marker, because earlier lines are from a process that has ended.
 pub const START_MARKER: &str = "-- started by tribunal --";
 
-/// Returns the part of a log line that the node itself wrote. A user's pattern, such as `started`,
-/// must not match [`START_MARKER`], which may also continue a line that a kill has cut off.
+/// Removes [`START_MARKER`] from a log line, so that a user's pattern such as `started` cannot
+/// match it. Returns `None` if the line is only the marker. If a kill has cut off the node's last
+/// line, the marker follows on that same line.
 pub fn without_marker(line: &str) -> Option<&str> {
     match line.strip_suffix(START_MARKER) {
         Some("") => None,
@@ -33,13 +46,14 @@ pub fn without_marker(line: &str) -> Option<&str> {
 }
 
 /// The most bytes that a probe reads of a response's first line.
-const STATUS_LINE_MAX: u64 = 1024;
+const FIRST_LINE_MAX: u64 = 1024;
 
 /// The program that makes requests over TLS. A TLS library would slow down every build, for one
 /// request.
 pub(crate) const CURL: &str = "curl";
 
-/// A check of one node, which either passes or gives a reason.
+/// A check of one node, which either passes or gives a reason. A port of `None` stands for the
+/// node's first port.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeProbe {
     /// Passes if the node accepts connections on this port, or on its first port.
@@ -84,6 +98,10 @@ impl Pattern {
         self.group_names().any(|it| it == name)
     }
 
+    fn captures_term(&self) -> bool {
+        self.has_group(term_group())
+    }
+
     /// Returns the texts of the named groups, if the pattern matches a part of this line.
     pub fn groups<'a>(&'a self, line: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
         let found = self.0.captures(line)?;
@@ -98,6 +116,11 @@ impl Pattern {
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
+}
+
+/// The name of the group that captures a leader's term, which is `term`.
+fn term_group() -> &'static str {
+    ClaimKind::Leads.subject()
 }
 
 impl PartialEq for Pattern {
@@ -138,9 +161,9 @@ struct ProbeFields {
 struct PortAndPath(Option<u16>, String);
 
 parsed_from_text!(PortAndPath, |text| {
-    let parts = text.split_once('/').unwrap_or((text, ""));
-    let path = format!("/{}", parts.1);
-    match parts.0.parse() {
+    let (port, after_slash) = text.split_once('/').unwrap_or((text, ""));
+    let path = format!("/{after_slash}");
+    match port.parse() {
         Ok(port) => Ok(PortAndPath(Some(port), path)),
         Err(_) if text.starts_with('/') => Ok(PortAndPath(None, path)),
         Err(_) => Err(format!(
@@ -164,8 +187,12 @@ impl<'de> Deserialize<'de> for NodeProbe {
         };
         let given = [
             tcp,
-            table.http.map(|at| NodeProbe::Http(at.0, at.1)),
-            table.https.map(|at| NodeProbe::Https(at.0, at.1)),
+            table
+                .http
+                .map(|PortAndPath(port, path)| NodeProbe::Http(port, path)),
+            table
+                .https
+                .map(|PortAndPath(port, path)| NodeProbe::Https(port, path)),
             table.log.map(NodeProbe::Log),
             table.command.map(NodeProbe::Command),
         ];
@@ -180,7 +207,7 @@ impl<'de> Deserialize<'de> for NodeProbe {
 }
 
 impl NodeProbe {
-    /// Probes a node. Returns the reason if the probe does not pass.
+    /// Like `probe`, for a caller that needs no term.
     pub fn ask<'a>(&'a self, context: TemplateContext<'a>) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move { self.probe(context).await.map(drop) })
     }
@@ -188,9 +215,7 @@ impl NodeProbe {
     /// Returns the probe's pattern, if that captures the term of a leader.
     pub fn term_pattern(&self) -> Option<&Pattern> {
         match self {
-            NodeProbe::Line(_, _, pattern) | NodeProbe::Log(pattern)
-                if pattern.has_group(ClaimKind::Leads.subject()) =>
-            {
+            NodeProbe::Line(_, _, pattern) | NodeProbe::Log(pattern) if pattern.captures_term() => {
                 Some(pattern)
             }
             _ => None,
@@ -241,9 +266,12 @@ impl NodeProbe {
         )
     }
 
-    /// Like [`NodeProbe::ask`], and returns the term if its pattern has found one.
+    /// Probes the node of `context` once. If the probe passes, returns the term that its pattern
+    /// has captured, if any. Otherwise returns the reason.
     pub(crate) async fn probe(&self, context: TemplateContext<'_>) -> Result<Option<u64>, String> {
-        // A probe needs a node. A context has none only for texts such as the driver's command.
+        // The context has the values for placeholders such as `{number}`, and `plan` has the node's
+        // addresses and folders. Only the contexts for other uses, such as the driver's command,
+        // lack a node.
         let plan = context.plan.ok_or("no node is meant")?;
         let reach = |port| context.reach(port).ok_or("no node is meant");
 
@@ -265,13 +293,13 @@ impl NodeProbe {
                 https_get(&reach(*port)?, path, &context.manifest_folder()).await?;
             }
             NodeProbe::Log(pattern) => {
+                // The node's log is next to its data folder.
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
-                // Only the lines since the last start count.
-                let own = text.rsplit_once(START_MARKER).map_or(&*text, |it| it.1);
-                let own = own.strip_prefix('\n').unwrap_or(own);
-                let Some(line) = find_line(own.lines(), pattern) else {
+                let since_start = text.rsplit_once(START_MARKER).map_or(&*text, |it| it.1);
+                let since_start = since_start.strip_prefix('\n').unwrap_or(since_start);
+                let Some(line) = find_line(since_start.lines(), pattern) else {
                     return Err(format!("no log line matches /{}/", pattern.0.as_str()));
                 };
                 return Ok(term_in(line, pattern));
@@ -290,20 +318,21 @@ impl NodeProbe {
     }
 }
 
-/// Finds a matching line. Only a pattern with a term needs the latest match. A node says early that
-/// it is ready, and matching the megabytes after that line would use up the probe's time.
+/// Finds a matching line. For a pattern that captures a term, that is the last such line, because
+/// it has the current term. Any other pattern searches from the start: a node says early that it is
+/// ready, and matching the megabytes after that line would use up the probe's time.
 fn find_line<'a>(
     mut lines: impl DoubleEndedIterator<Item = &'a str>,
     pattern: &Pattern,
 ) -> Option<&'a str> {
-    if pattern.has_group(ClaimKind::Leads.subject()) {
+    if pattern.captures_term() {
         return lines.rfind(|line| pattern.is_match(line));
     }
     lines.find(|line| pattern.is_match(line))
 }
 
 fn term_in(line: &str, pattern: &Pattern) -> Option<u64> {
-    parse_term(pattern.groups(line)?.get(ClaimKind::Leads.subject())?)
+    parse_term(pattern.groups(line)?.get(term_group())?)
 }
 
 /// The number of a term, which is decimal or begins with `0x`.
@@ -326,7 +355,7 @@ async fn exchange(at: &HostPort, request: &str, name: &str) -> Result<String, St
     let failed = |error: io::Error| format!("no response to {name}: {error}");
     stream.write_all(request.as_bytes()).await.map_err(failed)?;
     // A server may write its first line in pieces.
-    let mut first_line = BufReader::new(stream).take(STATUS_LINE_MAX);
+    let mut first_line = BufReader::new(stream).take(FIRST_LINE_MAX);
     let read = first_line.read_until(b'\n', &mut answer).await;
     read.map_err(failed)?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
@@ -344,19 +373,22 @@ async fn http_get(at: &HostPort, path: &str) -> Result<(), String> {
 
 /// Makes a GET over TLS. The certificate is not checked: a probe only asks whether the node
 /// responds, and the node's clients decide whom they trust.
-async fn https_get(at: &HostPort, path: &str, here: &Path) -> Result<(), String> {
+async fn https_get(at: &HostPort, path: &str, folder: &Path) -> Result<(), String> {
     // Connecting first saves a `curl` process while the node is still starting.
     connect(at).await?;
 
     let url = format!("https://{}{path}", http::authority(at));
     let options = "--disable --silent --show-error --fail --insecure --globoff --noproxy *";
     let words = [CURL].into_iter().chain(options.split(' ')).chain([&*url]);
-    run_command(&Vec::from_iter(words.map(str::to_owned)), here).await
+    run_command(&Vec::from_iter(words.map(str::to_owned)), folder).await
 }
 
-async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
-    // Shipped manifests probe for the leader with `{tribunal} driver SYSTEM leads ADDRESS`. That is
-    // this very program, so call its function directly: a process would cost the run time.
+/// Runs a command in `folder`, and passes if it exits with 0. The error has its last line of
+/// output.
+async fn run_command(words: &[String], folder: &Path) -> Result<(), String> {
+    // The manifests that come with Tribunal probe for the leader with
+    // `{tribunal} driver SYSTEM leads ADDRESS`. That is this very program, so call its function
+    // directly, which is quicker than starting a process.
     if let [program, driver, system, leads, address] = words
         && [driver, leads] == ["driver", "leads"]
         && std::env::current_exe().is_ok_and(|own| own == Path::new(program))
@@ -366,8 +398,9 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
         let is_leader = leads.unwrap_or_default();
         return is_leader.then_some(()).ok_or("it does not lead".to_owned());
     }
+
     let mut command = tokio::process::Command::new(&words[0]);
-    command.args(&words[1..]).current_dir(here);
+    command.args(&words[1..]).current_dir(folder);
     command.stdin(Stdio::null()).kill_on_drop(true);
     let output = track_fds(command.output().await);
     let output = output.map_err(|error| format!("`{}` cannot be run: {error}", words[0]))?;
@@ -376,11 +409,10 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
     }
     let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     let last = printed.trim().lines().last().unwrap_or_default().to_owned();
-    // A container's probe prints a complete reason, so add no prefix.
-    if words
-        .get(1..3)
-        .is_some_and(|job| job == [CONTAINER_COMMAND, "ready"])
-    {
+    // A container is probed by a subcommand of this program. That prints a complete reason, which
+    // needs no prefix.
+    let subcommand = words.get(1..3);
+    if subcommand.is_some_and(|it| it == [CONTAINER_COMMAND, "ready"]) {
         return Err(last);
     }
     Err(format!("`{}` {}: {last}", words[0], output.status))

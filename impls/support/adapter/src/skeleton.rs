@@ -1,4 +1,13 @@
 //! The files that `tribunal adapter new` writes: a small, working system as a starting point.
+//!
+//! - `write` gives a manifest, a server in Python, and a driver in the chosen language.
+//! - `write_with_model` gives a system with its own operations. It also has a *model*: a program
+//!   that specifies those operations for the checker.
+//! - `write_copy` gives the files of a built-in system.
+//!
+//! The templates are compiled in. In a manifest, the words `DRIVER` and `MODEL` are replaced with
+//! the commands of those programs. In every template, `NAME` is replaced with the system's name. A
+//! *helper* is the library with which a driver or a model talks to Tribunal.
 
 use std::fs;
 use std::io;
@@ -8,22 +17,22 @@ use crate::{python_helpers, shipped};
 
 const MANIFEST: &str = include_str!("../templates/system.toml");
 const SERVER: &str = include_str!("../templates/server.py");
-const PYTHON: &str = include_str!("../templates/driver.py");
-const PYTHON_TYPES: &str = include_str!("../templates/tribunal_driver.pyi");
-const RUST: &str = include_str!("../examples/driver/main.rs");
-const RUST_LOOP: &str = include_str!("../examples/driver/tribunal.rs");
+const PYTHON_DRIVER: &str = include_str!("../templates/driver.py");
+const PYTHON_HELPER_TYPES: &str = include_str!("../templates/tribunal_driver.pyi");
+const RUST_DRIVER: &str = include_str!("../examples/driver/main.rs");
+const RUST_DRIVER_HELPER: &str = include_str!("../examples/driver/tribunal.rs");
 const RUST_LINES: &str = include_str!("../examples/common/lines.rs");
 
 const MODEL_MANIFEST: &str = include_str!("../templates/model/system.toml");
 const MODEL_SERVER: &str = include_str!("../templates/model/server.py");
 const PYTHON_MODEL: &str = include_str!("../templates/model/model.py");
 const RUST_MODEL: &str = include_str!("../examples/model/main.rs");
-const RUST_MODEL_LOOP: &str = include_str!("../examples/model/tribunal_model.rs");
+const RUST_MODEL_HELPER: &str = include_str!("../examples/model/tribunal_model.rs");
 
 const JS_DRIVER: &str = include_str!("../templates/js/driver.mjs");
 const JS_MODEL: &str = include_str!("../templates/js/model.mjs");
 const JS_HELPER: &str = include_str!("../templates/js/tribunal.mjs");
-const JS_TYPES: &str = include_str!("../templates/js/tribunal.d.mts");
+const JS_HELPER_TYPES: &str = include_str!("../templates/js/tribunal.d.mts");
 
 const GO_MODULE: &str = include_str!("../templates/go/go.mod");
 const GO_DRIVER: &str = include_str!("../templates/go/driver/main.go");
@@ -35,11 +44,12 @@ const GO_HELPER: &str = include_str!("../templates/go/tribunal/tribunal.go");
 const GO_MODEL_SOURCES: &str =
     "files = [\"go.mod\", \"model\", \"tribunal\"]  # each run keeps a copy\n";
 
-/// The edit that seeds a bug in the server of the skeleton with a model: a text in `server.py`, and
-/// its replacement.
+/// The edit that `adapter new` suggests, so that the user sees a run find a bug: a text in the
+/// `server.py` of `write_with_model`, and its replacement. The server then forgets cancellations
+/// when it restarts.
 pub const MODEL_MISTAKE: [&str; 2] = [r#""book", "cancel""#, r#""book""#];
 
-const CARGO: &str = r#"[package]
+const DRIVER_CARGO: &str = r#"[package]
 name = "driver"
 version = "0.1.0"
 edition = "2024"
@@ -75,9 +85,11 @@ pub enum Language {
     Go,
 }
 
-/// A program of the new system: its command in TOML, and its files with their texts.
+/// The driver or the model of the new system.
 struct Program {
+    /// The command in TOML. `{here}` stands for the manifest's folder.
     command: &'static str,
+    /// The name and the text of each file.
     files: Vec<(&'static str, &'static str)>,
 }
 
@@ -129,17 +141,17 @@ fn driver_in(language: Language) -> Program {
         Language::Python => Program {
             command: r#"["python3", "{here}/driver.py"]"#,
             files: vec![
-                ("driver.py", PYTHON),
+                ("driver.py", PYTHON_DRIVER),
                 ("tribunal_driver.py", python_helpers::DRIVER),
-                ("tribunal_driver.pyi", PYTHON_TYPES),
+                ("tribunal_driver.pyi", PYTHON_HELPER_TYPES),
             ],
         },
         Language::Rust => Program {
             command: r#"["./driver/target/release/driver"]"#,
             files: vec![
-                ("driver/Cargo.toml", CARGO),
-                ("driver/src/main.rs", RUST),
-                ("driver/src/tribunal.rs", RUST_LOOP),
+                ("driver/Cargo.toml", DRIVER_CARGO),
+                ("driver/src/main.rs", RUST_DRIVER),
+                ("driver/src/tribunal.rs", RUST_DRIVER_HELPER),
                 ("driver/common/lines.rs", RUST_LINES),
             ],
         },
@@ -148,7 +160,7 @@ fn driver_in(language: Language) -> Program {
             files: vec![
                 ("driver.mjs", JS_DRIVER),
                 ("tribunal.mjs", JS_HELPER),
-                ("tribunal.d.mts", JS_TYPES),
+                ("tribunal.d.mts", JS_HELPER_TYPES),
             ],
         },
         Language::Go => Program {
@@ -173,7 +185,7 @@ fn model_in(language: Language) -> Program {
             files: vec![
                 ("model/Cargo.toml", MODEL_CARGO),
                 ("model/src/main.rs", RUST_MODEL),
-                ("model/src/tribunal_model.rs", RUST_MODEL_LOOP),
+                ("model/src/tribunal_model.rs", RUST_MODEL_HELPER),
                 ("model/common/lines.rs", RUST_LINES),
             ],
         },

@@ -26,6 +26,13 @@
 //! listed node. Within a service, lists and numbers refer to the nodes of that service: `{node}` is
 //! `app-2`, and its `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain
 //! text.
+//!
+//! `Template::parse` splits a text into `Token`s, and `fill` replaces them with the values that a
+//! `TemplateContext` looks up. Two nodes matter for that. The *own* node is the one that the text
+//! is for. The *subject* is the node that `{node}`, `{address}` and the like describe. That is the
+//! own node too, except within a list and in `{host@n2}`. For example, when n2 fills
+//! `{others:{address}}`, the subjects are n1 and then n3, each with the address that n2 uses for
+//! it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -52,9 +59,11 @@ enum Token {
     Address,
     Port,
     Host,
+    /// `{n2}`, with the node's number within its service.
     AddressOf(NodeNumber),
+    /// `{address@db}`.
     AddressOfService(String),
-    /// One of [`NODE_PLACEHOLDERS`], for the node with this number.
+    /// `{host@n2}`: the node's number within its service, and one of [`NODE_PLACEHOLDERS`].
     OfNode(NodeNumber, Template),
     Each(NodeList),
     Data,
@@ -71,8 +80,12 @@ struct NodeList {
     service: Option<String>,
     skips_self: bool,
     between: String,
-    of: Template,
+    /// The text that is filled in for each node.
+    item: Template,
 }
+
+/// A node, with the address at which the own node reaches it.
+type NodeWithAddress = (NodeNumber, String);
 
 /// The placeholders, apart from the address, that can refer to another node, as in `{host@n2}`.
 pub const NODE_PLACEHOLDERS: [&str; 7] =
@@ -85,7 +98,7 @@ const ANYWHERE: &str = "{here}";
 /// The values of placeholders.
 #[derive(Clone, Copy, Debug)]
 pub struct TemplateContext<'a> {
-    /// The node that the text is for, if there is one.
+    /// The addresses and folders of the node that the text is for, if there is one.
     pub plan: Option<&'a NodePlan>,
     /// The manifest's folder. A relative path is within the folder of the run.
     pub here: &'a Path,
@@ -124,7 +137,7 @@ impl TemplateContext<'_> {
     }
 
     /// The nodes of a service with their addresses. Without a name, the service is the node's own.
-    fn addresses_in(&self, service: Option<&str>, plan: &NodePlan) -> Vec<(NodeNumber, String)> {
+    fn addresses_in(&self, service: Option<&str>, plan: &NodePlan) -> Vec<NodeWithAddress> {
         let mut nodes = self.addresses(plan);
         if let Some((stack, own)) = self.nodes.and_then(Nodes::in_stack) {
             let service = service.map_or(Some(own), |name| stack.service(name));
@@ -159,13 +172,13 @@ impl TemplateContext<'_> {
     }
 
     /// The node that the text is for, with its address.
-    fn own_node(&self) -> Option<(NodeNumber, String)> {
+    fn own_node(&self) -> Option<NodeWithAddress> {
         let plan = self.plan?;
         self.addresses(plan).remove_entry(&plan.node)
     }
 
     /// The nodes of a list, with their addresses.
-    fn nodes_of(&self, list: &NodeList, plan: &NodePlan) -> Vec<(NodeNumber, String)> {
+    fn nodes_of(&self, list: &NodeList, plan: &NodePlan) -> Vec<NodeWithAddress> {
         let mut nodes = self.addresses_in(list.service.as_deref(), plan);
         nodes.retain(|(node, _)| !list.skips_self || *node != plan.node);
         nodes
@@ -224,14 +237,18 @@ impl Template {
     }
 
     /// Returns whether the text can be filled in without any node: it has no placeholder except
-    /// `{here}` and `{tribunal}`. A text with `{run}` or `{n2}` needs a node's plan, although it
-    /// does not name that node, so neither this nor `is_for_one` holds for it.
+    /// `{here}` and `{tribunal}`.
+    ///
+    /// This is not the opposite of `is_for_one`. Neither holds for `{run}` or `{n2}`, which do not
+    /// describe the own node, but take their values from its `NodePlan`.
     pub fn is_for_all(&self) -> bool {
-        let same = |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
-        self.tokens.iter().all(same)
+        let needs_no_node =
+            |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
+        self.tokens.iter().all(needs_no_node)
     }
 
-    /// Returns whether the text depends on the node that it is filled in for.
+    /// Returns whether the text describes the node that it is filled in for, or leaves it out of a
+    /// list.
     pub fn is_for_one(&self) -> bool {
         let about_one = |token: &Token| match token {
             Token::Node | Token::Number | Token::Address | Token::Host => true,
@@ -264,8 +281,8 @@ impl Template {
     /// Returns whether the text uses the host name of a node.
     pub fn has_host(&self) -> bool {
         self.tokens.iter().any(|token| match token {
-            Token::Each(list) => list.of.has_host(),
-            Token::OfNode(_, of) => of.has_host(),
+            Token::Each(list) => list.item.has_host(),
+            Token::OfNode(_, item) => item.has_host(),
             token => *token == Token::Host,
         })
     }
@@ -287,19 +304,21 @@ impl Template {
         words
     }
 
+    /// Like `expand`, but appends to `words`, and begins a new word at each space in the text.
     fn split_into(
         &self,
         words: &mut Vec<String>,
         context: TemplateContext<'_>,
-        listed: Option<&(NodeNumber, String)>,
+        subject: Option<&NodeWithAddress>,
     ) {
         for token in &self.tokens {
             if let (Token::Each(list), Some(plan)) = (token, context.plan) {
                 for (position, node) in context.nodes_of(list, plan).iter().enumerate() {
                     if position > 0 {
-                        extend_words(words, &list.between, true);
+                        let can_split = true;
+                        extend_words(words, &list.between, can_split);
                     }
-                    list.of.split_into(words, context, Some(node));
+                    list.item.split_into(words, context, Some(node));
                 }
                 continue;
             }
@@ -311,7 +330,7 @@ impl Template {
             // Split only literal text, so that a space in a folder's name does not separate
             // arguments.
             let can_split = matches!(token, Token::Text(_));
-            extend_words(words, &part.expand(context, listed), can_split);
+            extend_words(words, &part.expand(context, subject), can_split);
         }
     }
 
@@ -321,16 +340,11 @@ impl Template {
         self.fill(TemplateContext { plan, here, nodes })
     }
 
-    /// Replaces all placeholders. `listed` is the node that `{node}` and its like refer to, with
-    /// its address.
-    fn expand(
-        &self,
-        context: TemplateContext<'_>,
-        listed: Option<&(NodeNumber, String)>,
-    ) -> String {
+    /// Replaces all placeholders, with `subject` as the node that `{node}` and the like describe.
+    fn expand(&self, context: TemplateContext<'_>, subject: Option<&NodeWithAddress>) -> String {
         let mut text = String::new();
         for token in &self.tokens {
-            text += &match (token, context.plan, listed) {
+            text += &match (token, context.plan, subject) {
                 (Token::Text(plain), ..) => plain.clone(),
                 (Token::Here, ..) => context.manifest_folder().to_string_lossy().into_owned(),
                 (Token::Tribunal, ..) => {
@@ -352,10 +366,10 @@ impl Template {
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
                 }
-                (Token::OfNode(number, of), Some(plan), _) => {
+                (Token::OfNode(number, item), Some(plan), _) => {
                     let mut nodes = context.addresses_in(None, plan).into_iter();
                     let named = nodes.find(|(node, _)| context.number_of(*node) == *number);
-                    of.expand(context, named.as_ref())
+                    item.expand(context, named.as_ref())
                 }
                 (Token::Data, Some(plan), Some((node, _))) => {
                     context.data_of(*node, plan).to_string_lossy().into_owned()
@@ -367,7 +381,7 @@ impl Template {
                 }
                 (Token::Each(list), Some(plan), _) => {
                     let nodes = context.nodes_of(list, plan).into_iter();
-                    let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
+                    let each = nodes.map(|node| list.item.expand(context, Some(&node)));
                     each.collect::<Vec<String>>().join(&list.between)
                 }
                 // The placeholder needs a node, and there is none. The manifest's checks refuse
@@ -393,7 +407,8 @@ fn extend_words(words: &mut Vec<String>, text: &str, can_split: bool) {
 /// Parses the token at the start of a text that begins with a brace. Returns the token and its
 /// length.
 fn parse_token(text: &str) -> Result<(Token, usize), String> {
-    let word = |text: &str| {
+    // The length of the name that a text begins with, if there is one and something follows it.
+    let name_length = |text: &str| {
         let end = text.find(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit());
         end.filter(|end| *end > 0)
     };
@@ -402,7 +417,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
 
     // `{{word}}` is the escape for `{word}`.
     if let Some(inner) = text.strip_prefix("{{") {
-        return match word(inner) {
+        return match name_length(inner) {
             Some(end) if inner[end..].starts_with("}}") => {
                 Ok((Token::Text(format!("{{{}}}", &inner[..end])), end + 4))
             }
@@ -411,25 +426,26 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     }
 
     let inner = &text[1..];
-    let Some(end) = word(inner) else {
+    let Some(end) = name_length(inner) else {
         return brace;
     };
     // The general form is `{name@service(separator):text}`, and only the name is required.
     let (name, behind) = inner.split_at(end);
     let (service, behind) = split_service(behind);
     let (separator, behind) = split_separator(behind);
-    let head = text.len() - behind.len();
+    // The length up to the colon or the closing brace.
+    let head_length = text.len() - behind.len();
 
-    if let Some(listed) = behind.strip_prefix(':') {
+    if let Some(item_text) = behind.strip_prefix(':') {
         let (skips_self, between) = match name {
             "peers" => (false, ","),
             "others" => (true, ","),
             "lines" => (false, "\n"),
             _ => return brace,
         };
-        let length = closing_brace(listed).ok_or(format!("expected a }} after {{{name}:"))?;
-        let of = Template::parse(&listed[..length])?;
-        if of.is_split || !of.tokens.iter().all(is_listed) {
+        let length = closing_brace(item_text).ok_or(format!("expected a }} after {{{name}:"))?;
+        let item = Template::parse(&item_text[..length])?;
+        if item.is_split || !item.tokens.iter().all(is_allowed_in_list) {
             return Err(format!(
                 "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}}, {{host}}, {{data}}, \
                  {{folder}}, {{run}}, {{here}} and {{tribunal}} within {{{name}:…}}"
@@ -439,9 +455,10 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             service: service.map(str::to_owned),
             skips_self,
             between: separator.unwrap_or(between).to_owned(),
-            of,
+            item,
         });
-        return Ok((each, head + 1 + length + 1));
+        // The colon and the closing brace take one byte each.
+        return Ok((each, head_length + 1 + length + 1));
     }
 
     if separator.is_some() || !behind.starts_with('}') {
@@ -453,6 +470,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         ("peers", Some(service)) => {
             parse_token(&format!("{{peers@{service}:{{node}}={{address}}}}"))?.0
         }
+        // In `{host@n2}`, a node follows the `@`, and not a service.
         (_, Some(other))
             if NODE_PLACEHOLDERS.contains(&name)
                 && let Ok(Token::AddressOf(node)) = parse_placeholder(other) =>
@@ -462,7 +480,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         // Any other text with an `@`, such as an email address, is plain text.
         (_, Some(_)) => return brace,
     };
-    Ok((token, head + 1))
+    Ok((token, head_length + 1))
 }
 
 /// Takes `@NAME` from the beginning of a text.
@@ -494,7 +512,7 @@ fn strip_split(text: &str) -> Option<&str> {
 }
 
 /// Returns whether a token is allowed within a list of nodes.
-fn is_listed(token: &Token) -> bool {
+fn is_allowed_in_list(token: &Token) -> bool {
     matches!(
         token,
         Token::Text(_)

@@ -1,8 +1,19 @@
 //! Reads TOML files into structs, with the position of errors, and writes structs as TOML.
 //!
 //! The deserializer of the crate `toml` is compiled again for every type of field, which took a
-//! tenth of the whole build. So this module has its own deserializer, in which one type represents
-//! all values. Writing goes through JSON.
+//! tenth of the whole build. So this module uses only that crate's parser, and has a small
+//! deserializer of its own. Reading has two steps:
+//!
+//! 1. `parse` turns a text into a `DeTable`, in which every key and value is `Spanned`: it has its
+//!    position in the text.
+//! 2. `read_fields` turns such a table into a struct, and `read_value` does so for a single value.
+//!    `ValueReader` is the deserializer, with `TableAccess` and `ArrayAccess` for nested values.
+//!
+//! `read` and `read_file` take both steps. An error gets the position of the innermost key or value
+//! that caused it.
+//!
+//! `write` needs no serializer of TOML. It serializes the struct as JSON, and `LineWriter` reads
+//! that text back, field by field.
 
 use std::fmt::{self, Display};
 use std::path::Path;
@@ -19,7 +30,7 @@ use toml::de::{DeTable, DeValue};
 use crate::did_you_mean::did_you_mean;
 use crate::unclosed::{closer_of, find_unclosed};
 
-/// Writes one line for each field that is not empty, in the order of the struct.
+/// Writes a line `name = value` for each field that is not `None`, in the order of the struct.
 pub fn write(of: &impl Serialize) -> serde_json::Result<String> {
     serde_json::Deserializer::from_str(&serde_json::to_string(of)?).deserialize_map(LineWriter)
 }
@@ -35,7 +46,8 @@ impl<T> Visitor<'_> for TextVisitor<T> {
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<T, E> {
-        self.1(text).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
+        let TextVisitor(_, parse_text) = &self;
+        parse_text(text).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
     }
 }
 
@@ -53,6 +65,7 @@ macro_rules! parsed_from_text {
 }
 pub(crate) use parsed_from_text;
 
+/// A visitor that turns the fields of a JSON object into lines of TOML.
 struct LineWriter;
 
 impl<'de> Visitor<'de> for LineWriter {
@@ -76,15 +89,16 @@ impl<'de> Visitor<'de> for LineWriter {
 pub fn parse(text: &str) -> Result<DeTable<'_>, TomlError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map(|span| span.start);
-        // The parser notices an unclosed bracket or quote too late, so prefer the place where it
-        // was opened, unless the parser's error comes first.
-        let opened = find_unclosed(text).filter(|(place, _)| at.is_none_or(|at| *place <= at));
-        let Some((place, by)) = opened else {
+        // The parser notices an unclosed bracket or quote only further down, where its error would
+        // confuse. So report the place where it was opened, unless the parser's error comes first.
+        let unclosed =
+            find_unclosed(text).filter(|(opened_at, _)| at.is_none_or(|at| *opened_at <= at));
+        let Some((opened_at, opener)) = unclosed else {
             let what = error.message().to_owned();
             return TomlError { what, at };
         };
-        let what = format!("`{by}` is not closed, expected `{}`", closer_of(by));
-        TomlError::custom(what).or_at(place)
+        let what = format!("`{opener}` is not closed, expected `{}`", closer_of(opener));
+        TomlError::custom(what).or_at(opened_at)
     });
     table.map(Spanned::into_inner)
 }
@@ -101,6 +115,7 @@ pub fn read_fields<'de, T: Deserialize<'de>>(fields: DeTable<'de>) -> Result<T, 
 
 /// Reads a parsed value.
 pub fn read_value<'de, T: Deserialize<'de>>(value: Spanned<DeValue<'de>>) -> Result<T, TomlError> {
+    // In serde, `PhantomData<T>` is the seed that simply deserializes a `T`.
     read_with_seed(std::marker::PhantomData, value)
 }
 
@@ -114,7 +129,8 @@ fn read_with_seed<'de, S: DeserializeSeed<'de>>(
     read.map_err(|error| error.or_at(place))
 }
 
-/// Refuses fields with unknown names. Structs with flattened parts cannot do that themselves.
+/// Refuses fields with unknown names. This is for structs with `#[serde(flatten)]`, which does not
+/// work with `deny_unknown_fields`.
 pub fn check_names(text: &str, known: &[&str]) -> Result<(), TomlError> {
     check_fields(&parse(text)?, known)
 }
@@ -128,7 +144,8 @@ pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), TomlErro
     }
 }
 
-/// The keys of a struct that derives `Deserialize`.
+/// Returns the keys of a struct that derives `Deserialize`. The derived code passes them to its
+/// deserializer, so this starts a deserialization only to catch them.
 pub(crate) fn field_names<T: for<'de> Deserialize<'de>>() -> &'static [&'static str] {
     let mut names: &[&str] = &[];
     // The deserialization fails on purpose, as soon as it has seen the names.
@@ -214,15 +231,20 @@ impl serde::de::Error for TomlError {
     }
 }
 
+/// Hands the entries of a table to serde.
 struct TableAccess<'de> {
-    left: <DeTable<'de> as IntoIterator>::IntoIter,
+    remaining: <DeTable<'de> as IntoIterator>::IntoIter,
+    /// The value of the key that serde has just read.
     value: Option<Spanned<DeValue<'de>>>,
 }
 
 impl<'de> TableAccess<'de> {
     fn new(table: DeTable<'de>) -> Self {
-        let left = table.into_iter();
-        TableAccess { left, value: None }
+        let remaining = table.into_iter();
+        TableAccess {
+            remaining,
+            value: None,
+        }
     }
 }
 
@@ -233,7 +255,7 @@ impl<'de> MapAccess<'de> for TableAccess<'de> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, TomlError> {
-        let Some((name, value)) = self.left.next() else {
+        let Some((name, value)) = self.remaining.next() else {
             return Ok(None);
         };
         self.value = Some(value);
@@ -249,6 +271,7 @@ impl<'de> MapAccess<'de> for TableAccess<'de> {
     }
 }
 
+/// Hands the items of an array to serde.
 struct ArrayAccess<'de>(std::vec::IntoIter<Spanned<DeValue<'de>>>);
 
 impl<'de> SeqAccess<'de> for ArrayAccess<'de> {
@@ -263,6 +286,7 @@ impl<'de> SeqAccess<'de> for ArrayAccess<'de> {
     }
 }
 
+/// The deserializer of one parsed value.
 struct ValueReader<'de>(DeValue<'de>);
 
 impl<'de> Deserializer<'de> for ValueReader<'de> {
@@ -287,8 +311,9 @@ impl<'de> Deserializer<'de> for ValueReader<'de> {
             DeValue::Boolean(is_so) => visitor.visit_bool(is_so),
             DeValue::Array(items) => visitor.visit_seq(ArrayAccess(items.into_iter())),
             DeValue::Table(table) => visitor.visit_map(TableAccess::new(table)),
-            // No field has this type, so treat it as an empty table. Most fields refuse that with
-            // the usual error, but a struct whose fields all have defaults accepts it.
+            // No field takes a date, so present it as an empty table. Most fields refuse that with
+            // their usual error about a wrong type. A struct whose fields all have defaults accepts
+            // it.
             DeValue::Datetime(_) => visitor.visit_map(TableAccess::new(DeTable::default())),
         }
     }
@@ -306,7 +331,7 @@ impl<'de> Deserializer<'de> for ValueReader<'de> {
     }
 
     /// Reads a variant from its name. Variants with content, which are written as tables, are not
-    /// supported.
+    /// supported. The error still mentions tables, because it is that of the crate `toml`.
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _name: &'static str,

@@ -41,6 +41,21 @@ pub type ReturnOf<P> = <<P as Protocol>::Object as Object>::Return;
 /// be lost, reordered and duplicated. After a crash, a node has only its saved data. If the
 /// protocol's paper assumes less than that, say so in [`Self::assumptions`].
 ///
+/// # Where to begin
+///
+/// You must provide the two texts and the four types at the top, `start` and `on_message`. A
+/// protocol with clients also needs `on_request`. Everything else has a default:
+///
+/// | to | override |
+/// |---|---|
+/// | react to more events | `on_timer`, `on_saved`, `on_link` |
+/// | say what the protocol relies on | `assumptions`, `CHANNEL`, `CLOCK` |
+/// | say what must hold | `properties`, `goals`, and the functions under "Progress" |
+/// | add choices to the command line | `BUGS`, `SETTINGS` |
+/// | tune `check` | `profiles`, `GENERATED_STATES`, `ANSWERS_AFTER`, `NOTES_WHO_ANSWERS` |
+/// | tune `simulate` | `SEED_SETTINGS`, `HAS_LONG_SEEDS` |
+/// | tell the harness about a node | `HAS_LEADERS`, `leads`, `copy`, `served`, `repairs` |
+///
 /// # Progress
 ///
 /// By default, a protocol promises to serve clients only when all its nodes are up. Override these
@@ -97,8 +112,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// the disk even without this handler.
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {
         let _ = count;
-        // The search calls this handler once as a test, and looks at the flag. If it is set, the
-        // protocol has no handler of its own, so the end of a save needs no separate step.
+        // Only this default sets the flag. The model checker calls the handler on a copy of a node,
+        // and reads the flag to learn that the protocol does not react to the end of a save. It
+        // then need not explore that end as a step of its own.
         host.has_ignored_save = true;
     }
 
@@ -146,9 +162,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// Write one for a situation beyond the frontier in its report, such as four timeouts with a
     /// certain setting. Your searches run first, and are then widened too.
     ///
-    /// If you do not override this function, the protocol has the standard searches below: up to
-    /// ten small ones. They serve as a fallback, and the options of `check` decide whether they
-    /// run:
+    /// If you do not override this function, the protocol has up to ten small *standard searches*.
+    /// A plain `check` leaves them out, but some of its options need predefined searches:
     ///
     /// | options | standard searches | generated searches |
     /// |---|---|---|
@@ -157,60 +172,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// | `--shard`, `--checkpoint`, `--spill` | yes, first | yes |
     /// | `--bounds wide` | yes, first, with one larger search | yes |
     fn profiles() -> Vec<Profile> {
-        // Enough for a short lease to end on every clock.
-        let ticks = match Self::CLOCK {
-            ClockUse::Untimed => 0,
-            ClockUse::BoundedDrift { .. } => 12,
-        };
-        // Three nodes, with this many writes and reads.
-        let bounds = |writes, reads| {
-            let bounds = Bounds::of(3).with(Limit::Operations, writes);
-            bounds.with(Limit::Reads, reads).with(Limit::Ticks, ticks)
-        };
-        // Every order of the messages in flight is checked, so the searches with the most events
-        // allow only two at a time.
-        let narrow = |writes| bounds(writes, 1).with(Limit::InFlight, 2);
-        // The network's fault. Ordered connections duplicate no messages, but they break.
-        let network_fault = match Self::CHANNEL {
-            Channel::Unordered => Limit::Duplicates,
-            Channel::Fifo => Limit::Breaks,
-        };
-        // Let the write go to a second key, while the read goes to the first.
-        let keys = beginning_with::<Self>(OTHER_KEY, bounds(1, 1));
-        let keys = Profile::new("keys", keys).finds("the data of two keys is mixed up");
-        let all = [
-            Profile::new(
-                "restarts",
-                narrow(1).with(Limit::Crashes, 1).with(network_fault, 1),
-            )
-            .finds("a message from before a crash arrives again after it"),
-            Profile::new("reads", bounds(1, 2).with(Limit::InFlight, 3))
-                .finds("the second of two reads returns older data, or the reply to the first"),
-            Profile::new("copies", narrow(2).with(network_fault, 1))
-                .finds("a late duplicate undoes a newer write"),
-            // Unlike a crash, a halt is never followed by a restart.
-            Profile::new("halts", bounds(1, 1).with(Limit::Halts, 1))
-                .finds("nodes wait for a node that has stopped for good"),
-            Profile::new("writes", bounds(2, 0).with(Limit::Crashes, 1))
-                .finds("a crash leaves a write half done"),
-            Profile::new("repeats", bounds(1, 1).with(network_fault, 1))
-                .finds("a duplicate reply is counted twice"),
-            Profile::new(
-                "timers",
-                bounds(1, 1).with(Limit::Crashes, 1).with(Limit::Timers, 1),
-            )
-            .finds("a retried request takes effect twice"),
-            Profile::new("crowded", bounds(1, 2).with(Limit::InFlight, 4))
-                .finds("as in `reads`, with more messages that can arrive late"),
-        ];
-        let answers = Profile::new("answers", bounds(1, 1))
-            .judging(IS_ANSWERED)
-            .finds("a client never receives a response");
-        let keys = Self::Object::HAS_KEYS.then_some(keys);
-        let answers = Self::ANSWERS_AFTER.map(|_| answers);
-        let all = keys.into_iter().chain(all).chain(answers);
-        // `Profile::on_request` keeps a search out of a plain `check`.
-        within_assumptions::<Self>(all.map(Profile::on_request))
+        standard_profiles::<Self>()
     }
 
     /// The number of states after which a check stops widening. `None` means about a minute's
@@ -313,12 +275,12 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// True if every hundredth simulation has about 200 operations. If the state of the
-    /// object is large, checking such a history can take seconds.
+    /// Set this to make every hundredth simulation a long one, with about 200 operations. If the
+    /// state of the object is large, checking such a history can take seconds.
     const HAS_LONG_SEEDS: bool = false;
 
     /// The values from which simulations choose, for some of your settings: `("quorum", &[2, 3])`.
-    /// There is room for four settings.
+    /// A list of more than four settings does not compile.
     ///
     /// By listing a value, you say that [`Self::must_progress`] holds with it. Simulations also
     /// vary the settings that are not listed. But such a setting might change how many failures the
@@ -437,7 +399,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     #[doc(hidden)] // for stateright's actors
     const MAY_HAVE_INSTANCES: bool = !Self::Object::IS_LASTING;
 
-    /// Returns whether a run needs fresh instances, whatever the object is.
+    /// Returns whether the protocol itself soon has nothing more to do, so that a run needs fresh
+    /// instances even if its object could serve forever.
     #[doc(hidden)] // for stateright's actors
     fn is_short_lived() -> bool {
         false
@@ -451,7 +414,73 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     }
 }
 
-/// The number of timeouts in a standard search without clients. Nothing else could start any work.
+/// Returns the standard searches, which are the default of `Protocol::profiles`. Each is small, and
+/// aims at one common mistake.
+fn standard_profiles<P: Protocol>() -> Vec<Profile> {
+    // A protocol with clocks gets enough ticks for a short lease to end on every clock.
+    let ticks = match P::CLOCK {
+        ClockUse::Untimed => 0,
+        ClockUse::BoundedDrift { .. } => 12,
+    };
+    // Three nodes, with this many writes and reads.
+    let bounds = |writes, reads| {
+        let bounds = Bounds::of(3).with(Limit::Operations, writes);
+        bounds.with(Limit::Reads, reads).with(Limit::Ticks, ticks)
+    };
+    // A search tries every order of the messages in flight, which multiplies its states. So the
+    // searches with the most events limit those messages to two. They have one read.
+    let two_in_flight = |writes| bounds(writes, 1).with(Limit::InFlight, 2);
+    // The network's fault. Ordered connections duplicate no messages, but they break.
+    let network_fault = match P::CHANNEL {
+        Channel::Unordered => Limit::Duplicates,
+        Channel::Fifo => Limit::Breaks,
+    };
+    // Let the write go to a second key, while the read goes to the first.
+    let on_two_keys = beginning_with::<P>(OTHER_KEY, bounds(1, 1));
+    let keys = Profile::new("keys", on_two_keys).finds("the data of two keys is mixed up");
+    let for_any_protocol = [
+        Profile::new(
+            "restarts",
+            two_in_flight(1)
+                .with(Limit::Crashes, 1)
+                .with(network_fault, 1),
+        )
+        .finds("a message from before a crash arrives again after it"),
+        Profile::new("reads", bounds(1, 2).with(Limit::InFlight, 3))
+            .finds("the second of two reads returns older data, or the reply to the first"),
+        Profile::new("copies", two_in_flight(2).with(network_fault, 1))
+            .finds("a late duplicate undoes a newer write"),
+        // Unlike a crash, a halt is never followed by a restart.
+        Profile::new("halts", bounds(1, 1).with(Limit::Halts, 1))
+            .finds("nodes wait for a node that has stopped for good"),
+        Profile::new("writes", bounds(2, 0).with(Limit::Crashes, 1))
+            .finds("a crash leaves a write half done"),
+        Profile::new("repeats", bounds(1, 1).with(network_fault, 1))
+            .finds("a duplicate reply is counted twice"),
+        Profile::new(
+            "timers",
+            bounds(1, 1).with(Limit::Crashes, 1).with(Limit::Timers, 1),
+        )
+        .finds("a retried request takes effect twice"),
+        Profile::new("crowded", bounds(1, 2).with(Limit::InFlight, 4))
+            .finds("as in `reads`, with more messages that can arrive late"),
+    ];
+    let answers = Profile::new("answers", bounds(1, 1))
+        .judging(IS_ANSWERED)
+        .finds("a client never receives a response");
+
+    let if_keyed = P::Object::HAS_KEYS.then_some(keys);
+    let if_promised = P::ANSWERS_AFTER.map(|_| answers);
+    let all = if_keyed
+        .into_iter()
+        .chain(for_any_protocol)
+        .chain(if_promised);
+    // `Profile::on_request` keeps a search out of a plain `check`.
+    within_assumptions::<P>(all.map(Profile::on_request))
+}
+
+/// The number of timeouts in a standard search of a protocol without clients. Such a protocol gets
+/// no requests, so its work must be started by timers.
 const TIMEOUTS_WITHOUT_CLIENTS: u8 = 2;
 
 /// Removes the events that a protocol's assumptions rule out from the standard searches, and drops
@@ -535,9 +564,11 @@ pub struct Setup {
     pub settings: Vec<(&'static str, u8)>,
     /// True if the node is a process, not part of a model.
     pub is_process: bool,
-    /// The name of the protocol that clients talk to. Its subprotocols have the same setup.
+    /// The name of the protocol that clients talk to. A protocol may run inside another one, and
+    /// then gets the same setup. It can tell from this name that it is not the outermost.
     pub(crate) outermost: &'static str,
-    /// The bugs of the release whose trace is being checked.
+    /// While a trace of an earlier release is replayed, the bugs that this release still had. See
+    /// `Protocol::FIXES`.
     pub(crate) earlier_bugs: Vec<LaterBug>,
 }
 

@@ -61,6 +61,8 @@ pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
 /// server. A fix is a change of behaviour since an earlier release. The steps that a node of that
 /// release has recorded, its *trace*, are replayed without the fix.
 fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
+    // `system` has Raft's fixes already, from `ServerMachine::FIXES`. Add those of `Replicated`,
+    // which any protocol may contain, and the protocol's own.
     let mut system = system.with_fixes(replicated::FIXES).with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
         name: setting.name,
@@ -78,6 +80,7 @@ fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
 }
 
 impl<P: Protocol> Service for Node<P> {
+    /// Decodes a client's request into a call. `kind` is the name of the operation.
     fn request(kind: &str, body: &Body) -> Result<CallOf<P>, Refusal> {
         // A protocol with `SPANS_REQUESTS` also accepts a transaction in several requests, from
         // `begin` to `commit`.
@@ -95,15 +98,16 @@ impl<P: Protocol> Service for Node<P> {
             let value: Result<Value, _> = serde_json::from_value(json);
             value.map_err(|_| Refusal::malformed("a JSON value", name))
         };
+        // A transaction has its value in a field that is named after the operation, such as `txn`.
+        let value_field = if body.contains_key(kind) {
+            kind
+        } else {
+            "value"
+        };
         let encoded = EncodedCall {
             f: kind.to_owned(),
             key: field("key")?,
-            // A transaction's value is in a field named after the operation, such as `txn`.
-            value: field(if body.contains_key(kind) {
-                kind
-            } else {
-                "value"
-            })?,
+            value: field(value_field)?,
         };
         P::Object::said(&encoded).map_err(|expected| {
             let why = format!("expected init, status, or {expected}");
@@ -119,6 +123,8 @@ impl<P: Protocol> Service for Node<P> {
         Ok(body)
     }
 
+    /// Chooses the error code for a refused request. A protocol gives only a reason, which begins
+    /// with `ABORTED` if a transaction has conflicted with another.
     fn refusal(why: String) -> Refusal {
         let code = match why.starts_with(ABORTED) {
             true => Code::TXN_CONFLICT,
@@ -137,6 +143,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
         setup.earlier_bugs.push(bug);
     }
 
+    /// Returns the settings that are stored with the node's data, with their current values.
     fn stored_settings(_: &NodeConfig, setup: &Setup) -> Vec<(&'static str, String)> {
         let with_value = |it: &SearchSetting| (it.name, setup.setting(it.name).to_string());
         P::STORED_SETTINGS.iter().map(with_value).collect()
@@ -144,7 +151,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
 
     /// Builds the setup from the options on the node's command line.
     fn config(options: &NodeConfig) -> Result<Setup, ConfigError> {
-        let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
+        let find_bug = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
             let Some(text) = options.settings.get(setting.name) else {
                 return Ok((setting.name, setting.default));
@@ -162,7 +169,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
             id: options.node,
             nodes: all_nodes(options).collect(),
             // The seeded bug that `--bug` names, if any.
-            bug: wrong_version(options, P::BUGS, named)?,
+            bug: wrong_version(options, P::BUGS, find_bug)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
             // Clients talk to this protocol, not to a subprotocol within it.
@@ -171,13 +178,15 @@ impl<P: Protocol> ServerMachine for Node<P> {
         })
     }
 
+    /// Creates the client through which the harness sends operations to the node of `plan`.
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
         if P::Object::HAS_TRANSACTIONS {
             let client = TransactionsClient::new(plan.node, plan.client_listen, options.clone());
             return Box::new(client.spanning(P::SPANS_REQUESTS));
         }
-        let read = P::Object::read().map(|call| P::Object::say(&call).f);
-        let client = ObjectClient::new(plan.node, client_ports(plans), options.clone(), read);
+        // The name of the object's read-only operation, if it has one.
+        let read_name = P::Object::read().map(|call| P::Object::say(&call).f);
+        let client = ObjectClient::new(plan.node, client_ports(plans), options.clone(), read_name);
         Box::new(client)
     }
 }

@@ -1,11 +1,11 @@
 //! The list of systems that the commands of this process can name.
 //!
 //! Tribunal is also a library. A user's program *adds* its protocols, and then offers the usual
-//! commands for them and for the shipped systems.
+//! commands for them and for the built-in systems, such as Raft.
 //!
 //! The public names here use "own" in two senses. `is_own` asks whether the user has added a
 //! system. `own_protocols` are all systems that are written with the trait `Protocol` of the crate
-//! `tribunal_own`, which includes some shipped ones.
+//! `tribunal_own`, which includes some built-in ones.
 
 use std::collections::BTreeSet;
 
@@ -23,10 +23,11 @@ static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
     hides_built_in: false,
 });
 
-/// A lock that every running command of a test holds for reading. A protocol may be replaced only
-/// under the write lock.
+/// Keeps a protocol from being replaced while a test's command uses it. Every such command holds
+/// the read lock, and a replacement needs the write lock. Take this lock before `PROGRAM`.
 static TEST_COMMANDS: RwLock<()> = RwLock::new(());
 
+/// The changes that the user's program has made to the list of systems.
 struct ProgramSystems {
     added: Vec<Registration>,
     hides_built_in: bool,
@@ -45,10 +46,10 @@ impl ProgramSystems {
 
 /// Adds the protocols of the program. For duplicate names, the first one wins.
 ///
-/// The program's `main` calls this before it runs a command. `is_alone` hides the built-in systems;
-/// the value of the latest call counts.
-pub fn add(added: Vec<Registration>, is_alone: bool) {
-    PROGRAM.write().add(&added, is_alone);
+/// The program's `main` calls this before it runs a command. `hides_built_in` hides the built-in
+/// systems; the value of the latest call counts.
+pub fn add(added: Vec<Registration>, hides_built_in: bool) {
+    PROGRAM.write().add(&added, hides_built_in);
 }
 
 /// Runs a command of a test with these protocols.
@@ -62,8 +63,8 @@ pub fn run_with<T>(added: &[Registration], command: impl FnOnce() -> T) -> T {
 
 /// Registers the protocols, and returns a guard that stops other tests from replacing them.
 fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
-    // A *namesake* is a different protocol with the same name. The same protocol may be registered
-    // again.
+    // A *namesake* is a different protocol with the same name. A protocol that is registered twice
+    // is not its own namesake, so tests that share it do not wait for each other.
     let is_in_the_way = |known: &Registration| added.iter().any(|it| it.is_namesake_of(known));
     let hides_built_in = false;
 
@@ -90,13 +91,13 @@ fn with_program<T>(what: impl FnOnce(&ProgramSystems) -> T) -> T {
 /// All systems, with the added ones first. For duplicate names, the first one wins.
 pub fn systems() -> Vec<System> {
     let (added, hides_built_in) = with_program(|it| (it.added.clone(), it.hides_built_in));
-    let shipped = crate::all().iter().filter(|_| !hides_built_in);
-    let all = added.into_iter().map(System::from).chain(shipped.copied());
+    let built_in = crate::all().iter().filter(|_| !hides_built_in);
+    let all = added.into_iter().map(System::from).chain(built_in.copied());
     let mut known = BTreeSet::new();
     all.filter(|system| known.insert(system.name)).collect()
 }
 
-/// The systems that implement `Protocol`, whether they are shipped or added.
+/// The systems that implement `Protocol`, whether they are built in or added.
 pub fn own_protocols() -> Vec<Registration> {
     let own = systems().into_iter().filter_map(|system| system.own);
     own.collect()

@@ -1,7 +1,12 @@
-//! `[client]`: a driver, or a known protocol.
+//! Parses the table `[client]` of a manifest. The table names either the user's own driver, or one
+//! of Tribunal's built-in clients:
 //!
-//! The key `needs` tells the user how to install a missing driver. It is only shown in an error,
-//! and never executed.
+//! ```text
+//! command = ["python3", "{here}/driver.py"]     or     speaks = "postgres"
+//! ```
+//!
+//! `ClientFields` has the keys as they are written. Its conversion to `ClientTable` refuses the
+//! keys that do not apply, and gives a built-in client a command too: `tribunal driver postgres`.
 
 // A key that is parsed must also be used or refused.
 #![deny(dead_code, unused_variables)]
@@ -27,7 +32,8 @@ pub struct ClientTable {
     pub environment: BTreeMap<String, GlobalTemplate>,
     /// The number of driver processes. Clients are distributed over them.
     pub processes: Processes,
-    /// The command that installs a missing program.
+    /// The command that installs a missing program. It is only shown in an error, and never
+    /// executed.
     pub needs: String,
     /// The Python modules that the driver imports, and that may be missing.
     pub modules: Vec<String>,
@@ -65,9 +71,9 @@ impl ClientTable {
     /// The isolation level that the built-in client asks for, if its protocol has levels.
     pub fn promises(&self) -> Option<&'static str> {
         let access = self.speaks.as_ref()?;
-        let takes = protocols::protocol(&access.speaks).ok()?.takes;
-        let is_asked = takes.contains(&"isolation");
-        is_asked.then(|| access.isolation.promises())
+        let accepted_keys = protocols::protocol(&access.speaks).ok()?.takes;
+        let has_levels = accepted_keys.contains(&"isolation");
+        has_levels.then(|| access.isolation.promises())
     }
 }
 
@@ -147,11 +153,11 @@ impl TryFrom<ClientFields> for ClientTable {
         } = fields;
         let protocol = speaks.map(|name| name.0);
 
-        let user = taken_by(protocol, "user", user)?;
-        let password = taken_by(protocol, "password", password)?;
-        let database = taken_by(protocol, "database", database)?;
-        let isolation = taken_by(protocol, "isolation", isolation)?;
-        let before_commit = taken_by(protocol, "before-commit", before_commit)?;
+        let user = refuse_if_unused(protocol, "user", user)?;
+        let password = refuse_if_unused(protocol, "password", password)?;
+        let database = refuse_if_unused(protocol, "database", database)?;
+        let isolation = refuse_if_unused(protocol, "isolation", isolation)?;
+        let before_commit = refuse_if_unused(protocol, "before-commit", before_commit)?;
         if protocol.is_some() && !modules.is_empty() {
             return Err("expected no `modules`: they are for a driver in Python".to_owned());
         }
@@ -181,7 +187,7 @@ impl TryFrom<ClientFields> for ClientTable {
 }
 
 /// Returns the value of a key for built-in drivers, or an error if this driver would ignore it.
-fn taken_by<T>(
+fn refuse_if_unused<T>(
     protocol: Option<&ClientProtocol>,
     key: &str,
     value: Option<T>,
@@ -221,7 +227,8 @@ fn driver_command(
 }
 
 impl ManifestSchema {
-    /// Adds the operations of a built-in driver if none are given, and checks those that are.
+    /// Adds the operations of a built-in driver if none are given, and checks those that are. An
+    /// error has the key of the manifest that it points to, and its message.
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
         if !self.client.has_driver() {
             let field = match (self.operations.is_empty(), self.workloads.is_empty()) {
@@ -252,7 +259,8 @@ impl ManifestSchema {
 
         let known = protocol.operations;
         if self.operations.is_empty() {
-            // A compaction also hits the keys of other users, so a manifest must ask for it.
+            // etcd's `compact` discards old revisions of all keys, also those that are not the
+            // workload's. So a manifest must ask for it.
             let usual = known.iter().filter(|f| **f != "compact");
             self.operations = usual.map(|f| (*f).to_owned()).collect();
         }

@@ -84,7 +84,8 @@ parsed_from_text!(HostName, |text| {
     Ok(HostName(text.to_owned()))
 });
 
-/// A word of a command that changes the members. It may contain `{member}`.
+/// A word of a command that changes the members. It may contain `{member}`, and is stored as the
+/// parts between those placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberWord(Vec<Template>);
 
@@ -175,7 +176,8 @@ impl ManifestSchema {
             return Err(("hosts", what.to_owned()));
         };
         // A run has at most 64 nodes. If the file sets their number, the names must match it.
-        if hosts.len() > 64 || has_count && hosts.len() != usize::from(count) {
+        let contradicts_count = has_count && hosts.len() != usize::from(count);
+        if hosts.len() > 64 || contradicts_count {
             let what = format!(
                 "expected a name for each of {count} nodes, not {}",
                 hosts.len()
@@ -184,8 +186,9 @@ impl ManifestSchema {
         }
         for (index, host) in hosts.iter().enumerate() {
             // The names n1, n2 and so on keep resolving, so no other node may take one of them.
-            let is_of = |other: usize| hosts[other] == *host || *host == format!("n{}", other + 1);
-            if (0..hosts.len()).any(|other| other != index && is_of(other)) {
+            let is_name_of =
+                |other: usize| hosts[other] == *host || *host == format!("n{}", other + 1);
+            if (0..hosts.len()).any(|other| other != index && is_name_of(other)) {
                 return Err(("hosts", format!("`{host}` would name two nodes")));
             }
         }
@@ -194,7 +197,7 @@ impl ManifestSchema {
         Ok(())
     }
 
-    /// Checks `[membership]` against the rest of the manifest.
+    /// Checks that only local nodes have a `[membership]`.
     pub(super) fn check_changes(&self) -> Result<(), (&'static str, String)> {
         if self.membership.is_some() && self.program().is_none() {
             let what = "expected no [membership] for nodes that run elsewhere; a [fault.NAME] can \

@@ -3,6 +3,12 @@
 //! Only Compose can read that file, so the caller asks Compose first, and passes in a table for
 //! each service. These tables are merged into the manifest before it is read. From then on, they
 //! are ordinary services.
+//!
+//! 1. `ComposeKeys::read` takes from the manifest what the caller needs to ask Compose.
+//! 2. `add_compose_services` merges the tables. The manifest may have its own `[service.db]`, for
+//!    example with a `ready` probe. Its keys win, but it cannot change how the container starts.
+//! 3. A command such as `["{container}", "pg_isready"]` is to run in the node's container. Its
+//!    first word is replaced by a call of Tribunal that does so.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -121,6 +127,7 @@ pub(crate) fn add_compose_services<'a>(
     // Errors in the added values point to the key `compose`.
     let place = compose.span();
     let added = toml_fields::parse(described)?.remove("service");
+    // `described` has no services if the caller has not asked Compose.
     let Some(DeValue::Table(added)) = added.map(|it| placed_at(it.into_inner(), &place)) else {
         let what = "the services of a Compose file are known only to a command that runs them";
         return Err(TomlError::custom(what).or_at(place.start));
@@ -132,12 +139,12 @@ pub(crate) fn add_compose_services<'a>(
         .or_insert_with(empty);
     if let DeValue::Table(services) = services.get_mut() {
         refuse_unknown_services(services, &added)?;
-        for (name, usual) in added {
-            let own = services.entry(name).or_insert_with(empty);
-            if let (DeValue::Table(own), DeValue::Table(usual)) =
-                (own.get_mut(), usual.into_inner())
+        for (name, from_compose) in added {
+            let from_manifest = services.entry(name).or_insert_with(empty);
+            if let (DeValue::Table(from_manifest), DeValue::Table(from_compose)) =
+                (from_manifest.get_mut(), from_compose.into_inner())
             {
-                merge_service(own, usual)?;
+                merge_service(from_manifest, from_compose)?;
             }
         }
     }
@@ -149,9 +156,12 @@ pub(crate) fn add_compose_services<'a>(
 }
 
 /// Refuses a table without `command` or `from` unless it names a service of the Compose file.
-fn refuse_unknown_services(own: &DeTable<'_>, added: &DeTable<'_>) -> Result<(), TomlError> {
+fn refuse_unknown_services(
+    from_manifest: &DeTable<'_>,
+    added: &DeTable<'_>,
+) -> Result<(), TomlError> {
     let known: Vec<&str> = added.keys().map(|name| &**name.get_ref()).collect();
-    for (name, table) in own {
+    for (name, table) in from_manifest {
         let has_key = |key: &str| table.get_ref().get(key).is_some();
         if known.contains(&&**name.get_ref()) || has_key("command") || has_key("from") {
             continue;
@@ -167,9 +177,13 @@ fn refuse_unknown_services(own: &DeTable<'_>, added: &DeTable<'_>) -> Result<(),
     Ok(())
 }
 
-/// Adds the keys from the Compose file (`usual`) to the manifest's table for that service (`own`).
-fn merge_service<'a>(own: &mut DeTable<'a>, usual: DeTable<'a>) -> Result<(), TomlError> {
-    if let Some(key) = own
+/// Adds the keys from the Compose file (`from_compose`) to the manifest's table for that service
+/// (`from_manifest`).
+fn merge_service<'a>(
+    from_manifest: &mut DeTable<'a>,
+    from_compose: DeTable<'a>,
+) -> Result<(), TomlError> {
+    if let Some(key) = from_manifest
         .keys()
         .find(|key| KEYS_OF_PROCESSES.contains(&&**key.get_ref()))
     {
@@ -178,27 +192,34 @@ fn merge_service<'a>(own: &mut DeTable<'a>, usual: DeTable<'a>) -> Result<(), To
         return Err(TomlError::custom(what).or_at(key.span().start));
     }
 
-    let once = own.get("once").or(usual.get("once"));
+    let once = from_manifest.get("once").or(from_compose.get("once"));
     let is_once = once.and_then(|it| it.get_ref().as_bool()) == Some(true);
-    for (key, value) in usual {
-        // A start-up job may not have these keys, so drop those that came from Compose.
+    for (key, value) in from_compose {
+        // A service with `once` is a job that runs at the start and exits. It may not have the keys
+        // of a lasting service, so drop those that came from Compose.
         if is_once && KEYS_OF_LASTING_SERVICES.contains(&&**key.get_ref()) {
             continue;
         }
 
         // The manifest's value wins, except that `limits` and `depends-on` are merged.
         match (
-            own.get_mut(&**key.get_ref()).map(Spanned::get_mut),
+            from_manifest
+                .get_mut(&**key.get_ref())
+                .map(Spanned::get_mut),
             value.get_ref(),
         ) {
-            (None, _) => drop(own.insert(key, value)),
-            (Some(DeValue::Table(own)), DeValue::Table(usual)) if *key.get_ref() == "limits" => {
-                add_missing(own, usual.clone());
+            (None, _) => drop(from_manifest.insert(key, value)),
+            (Some(DeValue::Table(from_manifest)), DeValue::Table(from_compose))
+                if *key.get_ref() == "limits" =>
+            {
+                add_missing(from_manifest, from_compose.clone());
             }
-            (Some(DeValue::Array(own)), DeValue::Array(usual))
+            (Some(DeValue::Array(from_manifest)), DeValue::Array(from_compose))
                 if *key.get_ref() == "depends-on" =>
             {
-                usual.iter().for_each(|name| own.push(name.clone()));
+                from_compose
+                    .iter()
+                    .for_each(|name| from_manifest.push(name.clone()));
             }
             (Some(_), _) => {}
         }

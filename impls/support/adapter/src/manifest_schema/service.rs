@@ -10,6 +10,8 @@
 //! 2. `set_services`, once the rest of the manifest is read, checks the dependencies, and chooses
 //!    the services that get clients.
 //! 3. `lay_out_services` numbers all nodes. It runs again if `--nodes` changes a count.
+//!
+//! The name `at`, alone or as a suffix, is a byte offset in the file, at which an error points.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,8 +53,9 @@ const RESERVED_NAMES: [&str; 9] = [
     crate::antithesis::DRIVER,
 ];
 
-/// The top-level tables that a manifest with services may not have, each with advice for the error.
-const TABLES_OF_SERVICES: [(&str, &str); 8] = [
+/// The top-level keys that the tables of the services replace. A manifest with services may not
+/// have them. Each comes with the advice for that error.
+const REPLACED_TOP_LEVEL_KEYS: [(&str, &str); 8] = [
     ("node", "make it a [service.NAME] too"),
     ("nodes", "set `nodes` in each service"),
     (
@@ -94,12 +97,13 @@ pub(crate) struct ServiceTable {
     pub node: NodeTable,
     /// The keys that only a service has.
     pub own: ServiceFields,
-    /// The service's nodes, as `Nodes::InStack`: the whole stack, and this service's index in it.
-    /// The count from the file is in `own.nodes`. This is a placeholder until
-    /// [`ManifestSchema::lay_out_services`] sets it.
+    /// The numbers of the service's nodes, as `Nodes::InStack`: the whole stack, and this service's
+    /// index in it. They depend on the other services, so this is a placeholder until
+    /// [`ManifestSchema::lay_out_services`] has run. The count from the file is in `own.nodes`.
     pub nodes: Nodes,
-    /// The byte offsets of the table and of its `depends-on` in the file, for errors.
+    /// The offset of the table.
     at: usize,
+    /// The offset of its `depends-on`, or of the table if it has none.
     dependencies_at: usize,
 }
 
@@ -148,38 +152,39 @@ pub(crate) struct ServiceFields {
 /// Takes the services out of a parsed manifest, in the order of the file.
 pub(crate) fn take_services(fields: &mut DeTable<'_>) -> Result<Vec<ServiceTable>, TomlError> {
     let Some(tables) = fields.remove("service") else {
-        if !fields.contains_key("node") && !fields.keys().any(is_unknown_table) {
+        // Without services, the manifest needs `[node]`. But an unknown key may be a misspelling of
+        // either. Leave that case to the later check of the keys, which gives a better error.
+        if !fields.contains_key("node") && !fields.keys().any(is_unknown_key) {
             let what = "missing field `node`, which starts one kind of node, or a table \
                         [service.NAME] for each of several kinds";
             return Err(TomlError::custom(what));
         }
         return Ok(Vec::new());
     };
-    refuse_tables_of_services(fields)?;
+    refuse_replaced_keys(fields)?;
 
     let mut services = Vec::new();
-    let place = tables.span().start;
+    let tables_at = tables.span().start;
     for (name, table) in expect_table(tables, "tables such as [service.db]")? {
         check_name(name.get_ref()).map_err(|what| error_at(name.span().start, what))?;
         let table = expect_table(table, "a table with the keys of [node]")?;
         services.push(read_service(name.get_ref(), name.span().start, table)?);
     }
     if services.is_empty() {
-        return Err(error_at(place, "expected tables such as [service.db]"));
+        return Err(error_at(tables_at, "expected tables such as [service.db]"));
     }
 
     services.sort_by_key(|service| service.at);
     Ok(services)
 }
 
-/// Returns whether a top-level key is unknown. It may be a misspelt `[node]` or `[service.NAME]`,
-/// which gets a better error than a missing table.
-fn is_unknown_table(name: &Spanned<toml::de::DeString<'_>>) -> bool {
+/// Returns whether the manifest's format has no top-level key with this name.
+fn is_unknown_key(name: &Spanned<toml::de::DeString<'_>>) -> bool {
     !toml_fields::field_names::<ManifestSchema>().contains(&&**name.get_ref())
 }
 
-fn refuse_tables_of_services(fields: &DeTable<'_>) -> Result<(), TomlError> {
-    for (table, remedy) in TABLES_OF_SERVICES {
+fn refuse_replaced_keys(fields: &DeTable<'_>) -> Result<(), TomlError> {
+    for (table, remedy) in REPLACED_TOP_LEVEL_KEYS {
         if let Some((name, _)) = fields.get_key_value(table) {
             let what = format!("expected no `{table}` in a manifest with services; {remedy}");
             return Err(error_at(name.span().start, what));
@@ -189,10 +194,10 @@ fn refuse_tables_of_services(fields: &DeTable<'_>) -> Result<(), TomlError> {
 }
 
 fn expect_table<'a>(value: Spanned<DeValue<'a>>, what: &str) -> Result<DeTable<'a>, TomlError> {
-    let place = value.span().start;
+    let at = value.span().start;
     match value.into_inner() {
         DeValue::Table(table) => Ok(table),
-        _ => Err(error_at(place, format!("expected {what}"))),
+        _ => Err(error_at(at, format!("expected {what}"))),
     }
 }
 
@@ -212,7 +217,10 @@ fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the closest valid name for a service that another tool has named.
+/// Returns the closest valid name for a service that another tool, such as Compose, has named.
+///
+/// Such a name may have dots, which ours may not. If it is invalid for another reason, it gets a
+/// prefix, and is cut so that the whole has at most the 40 characters of a `Name`.
 pub fn service_name_for(other: &str) -> String {
     let name = other.replace('.', "-");
     if check_name(&name).is_ok() {
@@ -250,6 +258,7 @@ fn read_service(name: &str, at: usize, table: DeTable<'_>) -> Result<ServiceTabl
     })
 }
 
+/// Fails if a service with `once` has a key that only a lasting service may have.
 fn refuse_keys_for_once(table: &DeTable<'_>) -> Result<(), TomlError> {
     let is_once = table.get("once").and_then(|it| it.get_ref().as_bool()) == Some(true);
     for key in table.keys() {
@@ -264,8 +273,8 @@ fn refuse_keys_for_once(table: &DeTable<'_>) -> Result<(), TomlError> {
     Ok(())
 }
 
-fn error_at(place: usize, what: impl std::fmt::Display) -> TomlError {
-    TomlError::custom(what).or_at(place)
+fn error_at(at: usize, what: impl std::fmt::Display) -> TomlError {
+    TomlError::custom(what).or_at(at)
 }
 
 impl ServiceTable {
@@ -276,8 +285,8 @@ impl ServiceTable {
 }
 
 impl ManifestSchema {
-    /// Sets the services of the manifest. `clients_at` is the position of the key
-    /// `client.services`, or of its table, for errors.
+    /// Checks the services against each other and the rest of the manifest, and stores them.
+    /// `clients_at` is the offset of the key `client.services`, or of its table.
     pub(crate) fn set_services(
         &mut self,
         mut services: Vec<ServiceTable>,
@@ -292,21 +301,22 @@ impl ManifestSchema {
         }
 
         check_dependencies(&services)?;
+        // A time limit that a service does not set comes from the top-level `[limits]`.
         for service in &mut services {
             service.own.limits = service.own.limits.or(&self.limits);
         }
         self.client.services =
             choose_client_services(self, &services).map_err(|what| error_at(clients_at, what))?;
 
-        let first = services[0].at;
+        let first_service_at = services[0].at;
         self.service_tables = services;
         self.lay_out_services(&NodeCounts::new())
-            .map_err(|what| error_at(first, what))
+            .map_err(|what| error_at(first_service_at, what))
     }
 
-    /// Numbers the nodes of all services. `counts` replace the numbers of the file.
+    /// Numbers the nodes of all services. A count in `counts` overrides the service's `nodes`.
     pub(crate) fn lay_out_services(&mut self, counts: &NodeCounts) -> Result<(), String> {
-        let describe = |table: &ServiceTable| {
+        let to_stack_service = |table: &ServiceTable| {
             let duty = if table.own.once {
                 Duty::Once
             } else if self.client.services.contains(&table.name) {
@@ -319,7 +329,7 @@ impl ManifestSchema {
             service.depends_on.clone_from(&table.own.depends_on);
             service
         };
-        let stack = Stack::new(self.service_tables.iter().map(describe).collect())?;
+        let stack = Stack::new(self.service_tables.iter().map(to_stack_service).collect())?;
 
         let stack = Arc::new(stack);
         for (index, table) in self.service_tables.iter_mut().enumerate() {
@@ -328,8 +338,8 @@ impl ManifestSchema {
         self.stack = Some(stack);
 
         // Some users of this crate know nothing of services, and read only the fields `node` and
-        // `nodes`. Give them the service that has clients. `Stack::new` numbers that service first,
-        // so node 1 belongs to it.
+        // `nodes`. Give them a service that gets clients. `Stack::new` numbers such services first,
+        // so node 1 belongs to one.
         if let Some(table) = self.service_table_of(1).cloned() {
             (self.node, self.nodes) = (table.node, table.nodes);
         }

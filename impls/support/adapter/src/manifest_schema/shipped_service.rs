@@ -1,8 +1,25 @@
 //! `from = "etcd"`: a service that copies its keys from a *shipped* system, which is a third-party
 //! system whose manifest comes with Tribunal.
 //!
-//! The keys are copied before the manifest is read, so such a service is like any other from then
-//! on. The settings of the shipped system become settings of the manifest, as `SERVICE.NAME`.
+//! The keys are copied into the parsed TOML before the manifest is read, so such a service is like
+//! any other from then on. The settings of the shipped system become settings of the user's
+//! manifest, as `SERVICE.NAME`. For example, `[service.db]` with `from = "postgres"` becomes:
+//!
+//! ```text
+//! [service.db]
+//! command = … -c shared_buffers={set:db.shared-buffers} …    was {set:shared-buffers}
+//!
+//! [settings]
+//! "db.shared-buffers" = "128MB"
+//! ```
+//!
+//! `expand` does this for one service:
+//!
+//! 1. `find_shipped` looks up the shipped manifest.
+//! 2. `keys_of_nodes` takes its keys about nodes, and leaves those about clients.
+//! 3. `choose_settings` finds the settings that these keys use, with any values of the user's.
+//! 4. `Adaptation` rewrites the names of settings and the paths in the keys.
+//! 5. The keys are added to the service, whose own values win.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -27,7 +44,8 @@ const COPIED_KEYS: [&str; 7] = [
     "membership",
 ];
 
-/// The tables of the shipped system that a service adds to. Its other keys replace the system's.
+/// The tables that are merged entry by entry, if both the service and the shipped system have them.
+/// For any other key, the service's value replaces the shipped value as a whole.
 const MERGED_TABLES: [&str; 6] = [
     "environment",
     "files",
@@ -44,7 +62,7 @@ const TABLES_OF_SETTINGS: [&str; 2] = ["join", "to"];
 const NOT_A_SERVER: &str = "maelstrom";
 
 /// The shipped systems that have services themselves.
-const STACKS: [&str; 1] = ["patroni"];
+const SYSTEMS_WITH_SERVICES: [&str; 1] = ["patroni"];
 
 /// The number of nodes of a manifest that does not set it.
 const DEFAULT_NODES: &str = "nodes = 3";
@@ -76,44 +94,46 @@ fn expand<'a>(name: &str, service: &mut DeTable<'a>) -> Result<DeTable<'a>, Toml
     let Some(from) = service.get("from") else {
         return Ok(DeTable::new());
     };
-    let place = from.span();
-    let text = find_shipped(from.get_ref()).map_err(|error| error.or_at(place.start))?;
+    let from_span = from.span();
+    let text = find_shipped(from.get_ref()).map_err(|error| error.or_at(from_span.start))?;
     let mut shipped = toml_fields::parse(text)?;
 
-    let usual_settings = shipped.remove("settings");
+    let default_settings = shipped.remove("settings");
     let keys = keys_of_nodes(shipped)?;
-    let settings = choose_settings(usual_settings, &keys, service.remove("settings"))?;
+    let settings = choose_settings(default_settings, &keys, service.remove("settings"))?;
     let adaptation = Adaptation {
         service: name,
-        place,
+        from_span,
         settings: &settings,
     };
-    // The service's own value wins, except in the tables that are merged. `false` says that the
-    // top-level keys are not names of settings.
-    for (key, value) in adaptation.table(keys, false) {
+
+    let keys_are_settings = false;
+    for (key, value) in adaptation.table(keys, keys_are_settings) {
         let is_merged = MERGED_TABLES.contains(&&**key.get_ref());
         let own = service.get_mut(&**key.get_ref()).map(Spanned::get_mut);
         match (own, value.get_ref()) {
             (None, _) => drop(service.insert(key, value)),
-            (Some(DeValue::Table(own)), DeValue::Table(usual)) if is_merged => {
-                add_missing(own, usual.clone());
+            (Some(DeValue::Table(own)), DeValue::Table(copied)) if is_merged => {
+                add_missing(own, copied.clone());
             }
+            // The service's own value wins.
             (Some(_), _) => {}
         }
     }
     Ok(adaptation.declared_settings())
 }
 
+/// Returns the text of the shipped manifest that `from` names.
 fn find_shipped(from: &DeValue<'_>) -> Result<&'static str, TomlError> {
     let name = from.as_str().unwrap_or_default();
-    if STACKS.contains(&name) {
+    if SYSTEMS_WITH_SERVICES.contains(&name) {
         return Err(TomlError::custom(format!(
             "{name} has several services, so it cannot be one; copy it with `tribunal adapter new \
              NAME --copy {name}`, and add your services to the copy"
         )));
     }
 
-    let is_server = |name: &str| name != NOT_A_SERVER && !STACKS.contains(&name);
+    let is_server = |name: &str| name != NOT_A_SERVER && !SYSTEMS_WITH_SERVICES.contains(&name);
     let servers = || MANIFESTS.iter().filter(|(name, _)| is_server(name));
     if let Some((_, text)) = servers().find(|(known, _)| *known == name) {
         return Ok(text);
@@ -128,26 +148,29 @@ fn find_shipped(from: &DeValue<'_>) -> Result<&'static str, TomlError> {
     )))
 }
 
-/// The settings of a shipped system's nodes, with the values that the service gives them.
+/// Returns the shipped settings that the copied `keys` use. Each has the value from the service's
+/// `overrides`, or else from the shipped `defaults`.
 fn choose_settings(
-    usual: Option<Spanned<DeValue<'_>>>,
+    defaults: Option<Spanned<DeValue<'_>>>,
     keys: &DeTable<'_>,
-    chosen: Option<Spanned<DeValue<'_>>>,
+    overrides: Option<Spanned<DeValue<'_>>>,
 ) -> Result<BTreeMap<String, String>, TomlError> {
-    let usual = usual.map(toml_fields::read_value);
-    let mut settings: BTreeMap<String, String> = usual.transpose()?.unwrap_or_default();
+    let defaults = defaults.map(toml_fields::read_value);
+    let mut settings: BTreeMap<String, String> = defaults.transpose()?.unwrap_or_default();
 
     // A service has no client, so a setting that only the client uses would do nothing.
     settings.retain(|name, _| keys.values().any(|it| has_text(it, &placeholder(name))));
 
-    let Some(chosen) = chosen else {
+    let Some(overrides) = overrides else {
         return Ok(settings);
     };
-    if let DeValue::Table(chosen) = chosen.get_ref() {
+    if let DeValue::Table(overrides) = overrides.get_ref() {
         let known: Vec<&str> = settings.keys().map(String::as_str).collect();
-        toml_fields::check_fields(chosen, &known)?;
+        toml_fields::check_fields(overrides, &known)?;
     }
-    settings.extend(toml_fields::read_value::<BTreeMap<String, String>>(chosen)?);
+    settings.extend(toml_fields::read_value::<BTreeMap<String, String>>(
+        overrides,
+    )?);
     Ok(settings)
 }
 
@@ -175,12 +198,14 @@ fn keys_of_nodes(mut shipped: DeTable<'static>) -> Result<DeTable<'static>, Toml
     Ok(keys)
 }
 
+/// Adds the entries of `others` whose keys `table` lacks.
 pub(super) fn add_missing<'a>(table: &mut DeTable<'a>, others: DeTable<'a>) {
     for (key, value) in others {
         table.entry(key).or_insert(value);
     }
 }
 
+/// Returns `{set:NAME}`, by which a string in a manifest refers to a setting.
 fn placeholder(setting: &str) -> String {
     format!("{{set:{setting}}}")
 }
@@ -188,47 +213,50 @@ fn placeholder(setting: &str) -> String {
 /// Makes the values of a shipped manifest fit into a service of another manifest.
 struct Adaptation<'a> {
     service: &'a str,
-    /// The position of `from`, which stands for all copied values in errors.
-    place: Range<usize>,
+    /// The position of `from` in the user's file. Copied values have no position there, so errors
+    /// about them point to this one.
+    from_span: Range<usize>,
     settings: &'a BTreeMap<String, String>,
 }
 
 impl Adaptation<'_> {
-    /// Adapts a table. If `has_settings`, its keys are settings, and get the service's prefix.
-    fn table<'v>(&self, table: DeTable<'v>, has_settings: bool) -> DeTable<'v> {
+    /// Adapts a table. If `keys_are_settings`, its keys are settings, and get the service's prefix.
+    fn table<'v>(&self, table: DeTable<'v>, keys_are_settings: bool) -> DeTable<'v> {
         let mut adapted = DeTable::new();
         for (key, value) in table {
             let mut key = key.into_inner();
             let value = self.value(value.into_inner(), TABLES_OF_SETTINGS.contains(&&*key));
-            if has_settings {
+            if keys_are_settings {
                 key = self.setting_name(&key).into();
             }
-            adapted.insert(self.placed(key), self.placed(value));
+            adapted.insert(self.at_from_span(key), self.at_from_span(value));
         }
         adapted
     }
 
-    fn value<'v>(&self, value: DeValue<'v>, has_settings: bool) -> DeValue<'v> {
+    fn value<'v>(&self, value: DeValue<'v>, keys_are_settings: bool) -> DeValue<'v> {
         match value {
-            DeValue::Table(table) => DeValue::Table(self.table(table, has_settings)),
+            DeValue::Table(table) => DeValue::Table(self.table(table, keys_are_settings)),
             DeValue::Array(items) => {
                 let items = items
                     .into_iter()
                     .map(|it| self.value(it.into_inner(), false));
-                DeValue::Array(items.map(|item| self.placed(item)).collect())
+                DeValue::Array(items.map(|item| self.at_from_span(item)).collect())
             }
             DeValue::String(text) => DeValue::String(self.text(&text).into()),
             other => other,
         }
     }
 
-    /// Points `{here}` to the service's copy of the shipped files, and renames its settings.
+    /// Rewrites the placeholders in a string. `{here}`, the folder of a manifest, becomes the
+    /// folder with the service's copy of the shipped files. Settings get the service's prefix.
     fn text(&self, text: &str) -> String {
         let files = format!("{{run}}/{SHIPPED_FOLDER}/{}", self.service);
         let mut text = text.replace("{here}", &files);
         for (name, value) in self.settings {
-            // A value that refers to another setting is inserted here, and is not declared.
-            let replacement = if is_derived(value) {
+            // The service may tie a shipped setting to one of the user's, with a value such as
+            // `{set:memory}`. That value replaces the placeholder, so no `SERVICE.NAME` is needed.
+            let replacement = if refers_to_setting(value) {
                 value.clone()
             } else {
                 placeholder(&self.setting_name(name))
@@ -238,13 +266,18 @@ impl Adaptation<'_> {
         text
     }
 
+    /// Returns the entries for the manifest's `[settings]`: all settings that `text` refers to as
+    /// `SERVICE.NAME`.
     fn declared_settings<'v>(&self) -> DeTable<'v> {
-        let own = self.settings.iter().filter(|(_, value)| !is_derived(value));
+        let own = self
+            .settings
+            .iter()
+            .filter(|(_, value)| !refers_to_setting(value));
         own.map(|(name, value)| {
             let value = DeValue::String(value.clone().into());
             (
-                self.placed(self.setting_name(name).into()),
-                self.placed(value),
+                self.at_from_span(self.setting_name(name).into()),
+                self.at_from_span(value),
             )
         })
         .collect()
@@ -254,12 +287,12 @@ impl Adaptation<'_> {
         format!("{}.{name}", self.service)
     }
 
-    fn placed<T>(&self, value: T) -> Spanned<T> {
-        Spanned::new(self.place.clone(), value)
+    fn at_from_span<T>(&self, value: T) -> Spanned<T> {
+        Spanned::new(self.from_span.clone(), value)
     }
 }
 
 /// Returns whether the value of a setting refers to a setting of the manifest.
-fn is_derived(value: &str) -> bool {
+fn refers_to_setting(value: &str) -> bool {
     value.contains("{set:")
 }

@@ -1,7 +1,19 @@
 //! Tracks the nodes that run with other settings than the manifest's: the first node, and nodes
 //! that were restarted, upgraded, added as members, or started by a script.
 //!
-//! A node's *stage* is the set of these facts. Each stage selects its own version of the manifest.
+//! A manifest can change its settings for a node in four situations. A node's *stage* says which of
+//! them apply. Their settings override each other in this order, and a script's override them all:
+//!
+//! | `NodeStage` | the node | gets the settings in |
+//! |---|---|---|
+//! | `is_first` | is the first of its service | `on-first-node` |
+//! | `is_upgraded` | runs the new version | `to` of `[upgrade]` |
+//! | `has_joined` | was removed, emptied and added again | `join` of `[membership]` |
+//! | `is_restart` | starts again, after the cluster has served | `on-restart` |
+//!
+//! `NodeManifests` parses the manifest again for each set of changed settings. The rest of this
+//! file implements the upgrades and the changes of members that move a node to another stage. A
+//! `Manifest` has the fields of its file in `says`, and its folder in `here`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,7 +38,7 @@ struct NodeStage {
     is_upgraded: bool,
     has_joined: bool,
     /// True if the node's next start is a restart.
-    has_started: bool,
+    is_restart: bool,
 }
 
 impl NodeStage {
@@ -36,7 +48,7 @@ impl NodeStage {
             is_first: bits & 1 != 0,
             is_upgraded: bits & 2 != 0,
             has_joined: bits & 4 != 0,
-            has_started: bits & 8 != 0,
+            is_restart: bits & 8 != 0,
         })
     }
 
@@ -58,7 +70,7 @@ impl NodeStage {
         {
             changed.extend(membership.join.clone());
         }
-        if self.has_started
+        if self.is_restart
             && let Some(program) = service.program()
         {
             changed.extend(program.on_restart.clone());
@@ -70,10 +82,11 @@ impl NodeStage {
 /// The manifest for each stage of each service, and the stage of each node.
 #[derive(Debug)]
 pub(super) struct NodeManifests {
-    /// The original manifest, without changed settings.
-    first: Manifest,
-    /// The manifests that differ from `first`, by their changed settings.
-    changed: FrozenMap<Settings, Box<Manifest>>,
+    /// The manifest without changed settings.
+    original: Manifest,
+    /// The manifests that differ from `original`, by their changed settings. A `FrozenMap` can grow
+    /// while its values are borrowed.
+    variants: FrozenMap<Settings, Box<Manifest>>,
     /// The settings that a script chose for each node. They override those of any stage.
     chosen: Mutex<BTreeMap<NodeNumber, Settings>>,
     stages: Mutex<BTreeMap<NodeNumber, NodeStage>>,
@@ -91,8 +104,8 @@ impl NodeManifests {
         }
 
         let manifests = NodeManifests {
-            first: manifest.clone(),
-            changed: FrozenMap::new(),
+            original: manifest.clone(),
+            variants: FrozenMap::new(),
             chosen: Mutex::default(),
             stages: Mutex::new(stages),
         };
@@ -108,19 +121,20 @@ impl NodeManifests {
         for stage in NodeStage::all() {
             let mut settings = stage.settings_of(service);
             settings.extend(chosen.clone());
-            if !settings.is_empty() && self.changed.get(&settings).is_none() {
-                let manifest = self.first.with_settings(&settings)?;
+            if !settings.is_empty() && self.variants.get(&settings).is_none() {
+                let manifest = self.original.with_settings(&settings)?;
                 find_programs(&manifest)?;
-                self.changed.insert(settings, Box::new(manifest));
+                self.variants.insert(settings, Box::new(manifest));
             }
         }
         Ok(())
     }
 
+    /// Adds settings that a script has chosen for a node.
     pub fn choose_settings(&self, node: NodeNumber, settings: &Settings) -> Result<(), String> {
         let mut chosen = self.chosen_for(node);
         chosen.extend(settings.clone());
-        self.read_stages(self.first.says.service_of(node), &chosen)?;
+        self.read_stages(self.original.says.service_of(node), &chosen)?;
         self.chosen.lock().insert(node, chosen);
         Ok(())
     }
@@ -135,9 +149,10 @@ impl NodeManifests {
     }
 
     fn at_stage(&self, node: NodeNumber, stage: NodeStage) -> &Manifest {
-        let mut settings = stage.settings_of(self.first.says.service_of(node));
+        let mut settings = stage.settings_of(self.original.says.service_of(node));
         settings.extend(self.chosen_for(node));
-        self.changed.get(&settings).unwrap_or(&self.first)
+        // `read_stages` has added a variant for all settings but the empty ones.
+        self.variants.get(&settings).unwrap_or(&self.original)
     }
 
     fn stage(&self, node: NodeNumber) -> NodeStage {
@@ -150,6 +165,7 @@ impl NodeManifests {
 }
 
 impl Versions for ManifestSystem {
+    /// Returns the node's values of the settings that an upgrade changes, such as `version=2`.
     fn version(&self, node: NodeNumber) -> String {
         let settings = &self.nodes.of(node).says.settings;
         let upgrade = self.manifest.says.service_of(node).upgrade;
@@ -158,6 +174,7 @@ impl Versions for ManifestSystem {
         values.collect::<Vec<_>>().join(" ")
     }
 
+    /// Checks that the node can switch to its other version, the new one or back to the old.
     fn may_change(&self, node: NodeNumber) -> Result<(), String> {
         let upgrade = self.manifest.says.service_of(node).upgrade;
         let stage = self.nodes.stage(node);
@@ -181,7 +198,8 @@ impl Versions for ManifestSystem {
             ));
         }
 
-        // A missing script would look like a crash of that version.
+        // Refuse a version whose script is missing, because that would look like a crash of the
+        // node.
         let command = next.program().map(|it| &it.command.0);
         // In a command such as `python3 {here}/node.py`, the second word is the script. Its path is
         // known here only if it is the same for all nodes.
@@ -212,7 +230,7 @@ impl ManifestSystem {
         if program.is_none_or(|it| it.on_restart.is_empty()) {
             return Ok(false);
         }
-        self.change_stage(plan, |it| it.has_started = true)?;
+        self.change_stage(plan, |it| it.is_restart = true)?;
         Ok(true)
     }
 
@@ -253,7 +271,7 @@ impl ManifestSystem {
         let mut words = command.0.iter().map(|word| word.fill(context, &member));
         let name = words.next().unwrap_or_default();
         CommandLine {
-            // `new` has checked that the program exists.
+            // `NodeManifests::new` has checked that the program exists.
             program: self
                 .manifest
                 .service_program(service, &name)
@@ -281,7 +299,7 @@ impl MemberCommands for ManifestSystem {
     fn reset(&self, plan: &NodePlan) -> Result<(), String> {
         self.nodes.update(plan.node, |it| {
             it.has_joined = true;
-            it.has_started = false;
+            it.is_restart = false;
         });
         match std::fs::remove_dir_all(&plan.data) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {

@@ -1,5 +1,8 @@
 //! The built-in driver for etcd. It uses the JSON gateway, in which keys and values are base64.
 //!
+//! `client` and `stale_client` perform the operations of workloads, and `is_leader` probes a node.
+//! `administer` executes an operator's commands, such as a compaction or a change of members.
+//!
 //! Source: etcd.io/docs/v3.4/dev-guide/api_grpc_gateway, which also gives the gateway's path in
 //! etcd 3.3.
 
@@ -20,29 +23,31 @@ const PORT: u16 = 2379;
 
 /// Creates a client whose reads go through a quorum. In etcd's terms, they are not `serializable`.
 pub fn client(access: Access, address: &str) -> OpHandler {
-    let mut at = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
+    let mut node_api = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
     let token = encode(&Value::Text(lock_token()));
     let mut watcher = Watcher::default();
+    let serializable = false;
     Box::new(move |op| match (&*op.f, &op.value) {
-        ("acquire" | "release", _) => lock_or_unlock(&mut at, op, &token),
+        ("acquire" | "release", _) => lock_or_unlock(&mut node_api, op, &token),
         // A watch changes nothing, so each of its errors is a definite failure.
-        ("watch", Value::Int(from)) => match watcher.watch(&mut at, &op.key, *from) {
+        ("watch", Value::Int(from)) => match watcher.watch(&mut node_api, &op.key, *from) {
             Err(OpError::Unknown(why)) => Err(OpError::Failed(why)),
             done => done,
         },
-        _ => perform(&mut at, op, false),
+        _ => perform(&mut node_api, op, serializable),
     })
 }
 
 /// Creates a client whose reads the node answers by itself, so they may be stale.
 pub fn stale_client(access: Access, address: &str) -> OpHandler {
-    let mut at = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
-    Box::new(move |op| perform(&mut at, op, true))
+    let mut node_api = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
+    let serializable = true;
+    Box::new(move |op| perform(&mut node_api, op, serializable))
 }
 
 /// Acquires or releases a lock. A lock is a key that holds its owner's token: the owner creates the
 /// key, and deletes it again.
-fn lock_or_unlock(at: &mut Gateway, op: &DriverOp, token: &str) -> Result<Value, OpError> {
+fn lock_or_unlock(node_api: &mut Gateway, op: &DriverOp, token: &str) -> Result<Value, OpError> {
     let key = encode(&op.key);
     let change = match &*op.f {
         "acquire" => json!({ "requestPut": { "key": key, "value": token } }),
@@ -50,13 +55,13 @@ fn lock_or_unlock(at: &mut Gateway, op: &DriverOp, token: &str) -> Result<Value,
     };
     // To acquire, the key must not exist. To release, it must hold this client's token.
     let holder = (op.f != "acquire").then_some(token);
-    change_if(at, &key, holder, change).map(Value::Bool)
+    change_if(node_api, &key, holder, change).map(Value::Bool)
 }
 
 /// Makes a change if a key has this value or, for `None`, does not exist. Returns whether the
 /// change was made.
 fn change_if(
-    at: &mut Gateway,
+    node_api: &mut Gateway,
     key: &str,
     value: Option<&str>,
     change: Json,
@@ -67,33 +72,37 @@ fn change_if(
         Some(value) => json!({ "key": key, "target": "VALUE", "result": "EQUAL", "value": value }),
     };
     let body = json!({ "compare": [compare], "success": [change] });
-    Ok(at.post("kv/txn", &body)?["succeeded"] == true)
+    Ok(node_api.post("kv/txn", &body)?["succeeded"] == true)
 }
 
-fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value, OpError> {
+/// Performs any operation except those of locks and watches. `serializable` allows a stale read.
+fn perform(node_api: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value, OpError> {
     let key = encode(&op.key);
     let put = |value: &Value| json!({ "key": key, "value": encode(value) });
     match (&*op.f, &op.value) {
         ("read", _) => {
             let body = json!({ "key": key, "serializable": serializable });
-            Ok(decode(&at.post("kv/range", &body)?["kvs"][0]["value"]))
+            Ok(decode(
+                &node_api.post("kv/range", &body)?["kvs"][0]["value"],
+            ))
         }
         // A write to any key raises the revision, so the revision serves as a unique id.
-        ("generate", _) => revision_of(&at.post("kv/put", &put(&Value::Null))?),
+        ("generate", _) => revision_of(&node_api.post("kv/put", &put(&Value::Null))?),
         // `store` and `erase` serve the check of watches, which needs the revision of each change.
-        ("store", value) => revision_of(&at.post("kv/put", &put(value))?),
-        ("erase", _) => match at.post("kv/deleterange", &json!({ "key": key }))? {
+        ("store", value) => revision_of(&node_api.post("kv/put", &put(value))?),
+        ("erase", _) => match node_api.post("kv/deleterange", &json!({ "key": key }))? {
+            // The delete is a change only if the key existed. `deleted` counts the keys.
             answer if answer["deleted"] == "1" => revision_of(&answer),
             _ => Ok(Value::Null),
         },
         ("compact", Value::Int(revision)) => {
-            compact_to(at, &json!({ "revision": revision })).map(|()| Value::Null)
+            compact_to(node_api, &json!({ "revision": revision })).map(|()| Value::Null)
         }
-        ("write", value) => at.post("kv/put", &put(value)).map(|_| Value::Null),
+        ("write", value) => node_api.post("kv/put", &put(value)).map(|_| Value::Null),
         ("cas", Value::List(pair)) if pair.len() == 2 => {
             let old = (pair[0] != Value::Null).then(|| encode(&pair[0]));
             let put = json!({ "requestPut": put(&pair[1]) });
-            let is_done = change_if(at, &key, old.as_deref(), put)?;
+            let is_done = change_if(node_api, &key, old.as_deref(), put)?;
             is_done.then_some(Value::Null).ok_or(OpError::Refused)
         }
         (f, _) => Err(OpError::Failed(format!("{f} is not supported"))),
@@ -113,14 +122,14 @@ pub fn is_leader(address: &str) -> bool {
 /// Executes an operator's command. `words` holds its name, the address of a node, and further
 /// arguments.
 pub fn administer(words: &[String]) -> Result<(), OpError> {
-    let at = |address: &str| Gateway::new(host_port(address, PORT));
+    let connect = |address: &str| Gateway::new(host_port(address, PORT));
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words[..] {
-        ["remove", member, peer_url] => remove_member(&mut at(member), peer_url),
-        ["add", member, peer_url] => add_member(&mut at(member), peer_url),
-        ["compact", node] => compact(&mut at(node)),
-        ["digest", node] => print_state(&mut at(node)),
-        ["defragment", node] => at(node)
+        ["remove", member, peer_url] => remove_member(&mut connect(member), peer_url),
+        ["add", member, peer_url] => add_member(&mut connect(member), peer_url),
+        ["compact", node] => compact(&mut connect(node)),
+        ["digest", node] => print_state(&mut connect(node)),
+        ["defragment", node] => connect(node)
             .post("maintenance/defragment", &json!({}))
             .map(drop),
         _ => Err(OpError::Failed(format!(
@@ -132,7 +141,7 @@ pub fn administer(words: &[String]) -> Result<(), OpError> {
 
 /// Prints the revision of a node's own store, and each key in it. `HashKV` is not used, because its
 /// hash also depends on how far each node has got with a compaction.
-fn print_state(at: &mut Gateway) -> Result<(), OpError> {
+fn print_state(node_api: &mut Gateway) -> Result<(), OpError> {
     const KEYS_PER_REQUEST: u32 = 200;
 
     // Start at the smallest key. As the end of a range, a zero byte means all later keys.
@@ -145,7 +154,7 @@ fn print_state(at: &mut Gateway) -> Result<(), OpError> {
             "limit": limit,
             "serializable": true,
         });
-        let answer = match at.post("kv/range", &range) {
+        let answer = match node_api.post("kv/range", &range) {
             // The gateway of some versions passes on no more than 4 MiB, so retry with smaller
             // pages.
             Err(OpError::Unknown(why)) if why.contains("larger than max") && limit > 1 => {
@@ -173,15 +182,17 @@ fn print_state(at: &mut Gateway) -> Result<(), OpError> {
     }
 }
 
-/// Discards all revisions before the current revision.
-fn compact(at: &mut Gateway) -> Result<(), OpError> {
-    let read = at.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
+/// Discards all revisions before the current revision. With `physical`, etcd responds only once it
+/// has removed them from its database.
+fn compact(node_api: &mut Gateway) -> Result<(), OpError> {
+    // The header of any response has the current revision, so read an arbitrary key.
+    let read = node_api.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
     let body = json!({ "revision": read["header"]["revision"], "physical": true });
-    compact_to(at, &body)
+    compact_to(node_api, &body)
 }
 
-fn compact_to(at: &mut Gateway, body: &Json) -> Result<(), OpError> {
-    match at.post("kv/compaction", body) {
+fn compact_to(node_api: &mut Gateway, body: &Json) -> Result<(), OpError> {
+    match node_api.post("kv/compaction", body) {
         // Another compaction has already reached this revision.
         Err(OpError::Unknown(why)) if why.contains("has been compacted") => Ok(()),
         done => done.map(drop),
@@ -189,27 +200,27 @@ fn compact_to(at: &mut Gateway, body: &Json) -> Result<(), OpError> {
 }
 
 /// Removes the member with this peer URL, unless it is already gone.
-fn remove_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
-    if let Some(id) = find_member(at, peer_url)? {
-        at.post("cluster/member/remove", &json!({ "ID": id }))?;
+fn remove_member(node_api: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
+    if let Some(id) = find_member(node_api, peer_url)? {
+        node_api.post("cluster/member/remove", &json!({ "ID": id }))?;
     }
     Ok(())
 }
 
 /// Adds a member with this peer URL, unless it already exists.
-fn add_member(at: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
-    if find_member(at, peer_url)?.is_none() {
-        at.post("cluster/member/add", &json!({ "peerURLs": [peer_url] }))?;
+fn add_member(node_api: &mut Gateway, peer_url: &str) -> Result<(), OpError> {
+    if find_member(node_api, peer_url)?.is_none() {
+        node_api.post("cluster/member/add", &json!({ "peerURLs": [peer_url] }))?;
     }
     Ok(())
 }
 
 /// Returns the id of the member with this peer URL.
-fn find_member(at: &mut Gateway, peer_url: &str) -> Result<Option<Json>, OpError> {
+fn find_member(node_api: &mut Gateway, peer_url: &str) -> Result<Option<Json>, OpError> {
     // Before etcd 3.5, a node lists only the members that it knows of. A read brings it up to date.
-    at.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
+    node_api.post("kv/range", &json!({ "key": encode(&Value::Null) }))?;
 
-    let list = at.post("cluster/member/list", &json!({}))?;
+    let list = node_api.post("cluster/member/list", &json!({}))?;
     let mut members = list["members"].as_array().into_iter().flatten();
     let found = members.find(|member| member["peerURLs"][0] == peer_url);
     Ok(found.map(|member| member["ID"].clone()))

@@ -1,4 +1,11 @@
-//! Third-party systems that work without any setup: each has a built-in manifest and driver.
+//! Third-party systems that work without any setup, as in `tribunal run etcd`. Each has a built-in
+//! manifest and driver. This file has three parts:
+//!
+//! 1. `MANIFESTS` and `files_of` embed the manifests and their scripts in the program.
+//! 2. `drive` is the command `tribunal driver SYSTEM`, the driver for systems whose client is
+//!    written in Rust. The harness starts it like any user's driver, and exchanges lines of JSON
+//!    with it on standard input and output.
+//! 3. The functions from `lock_token` on are shared by those clients, which are in the submodules.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
@@ -25,12 +32,13 @@ mod postgres;
 pub mod protocols;
 mod redis;
 
-/// Builds the manifest of PostgreSQL for one isolation level, which is appended as its last line.
+/// Builds the manifest of PostgreSQL for one isolation level. The system is called `postgres` plus
+/// `$suffix`. The level is appended to the common text as its last line.
 macro_rules! of_postgres {
-    ($name:literal, $isolation:literal) => {
+    ($suffix:literal, $isolation:literal) => {
         concat!(
             "name = \"postgres",
-            $name,
+            $suffix,
             "\"\nabout = \"PostgreSQL from its package, a single node; its isolation level is ",
             $isolation,
             "\"\n",
@@ -123,7 +131,8 @@ pub fn files_of(system: &str) -> &'static [(&'static str, &'static str)] {
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time limit for a server's response. It is shorter than a client's timeout.
+/// The time limit for a server's response. It is shorter than the time for which the harness waits
+/// for an operation.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// One line from the harness to the driver.
@@ -142,6 +151,7 @@ struct RequestLine {
     asked: DriverOp,
 }
 
+/// The operation in an `invoke` line, such as a write of `value` to `key`. `f` is its name.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct DriverOp {
@@ -157,9 +167,10 @@ struct DriverOp {
 
 #[derive(Debug)]
 enum OpError {
-    /// The operation did not take effect, and never will.
+    /// The operation did not take effect, and never will, for this reason.
     Failed(String),
-    /// The system works, and its response is a refusal.
+    /// The system works, and its regular response is "no", as for a cas that found another value.
+    /// The harness receives a `fail` without a reason, and takes that as a normal response.
     Refused,
     /// The operation may or may not have taken effect.
     Unknown(String),
@@ -168,14 +179,17 @@ enum OpError {
 /// Performs operations at a node, one after the other.
 type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
-/// Runs as the driver of a system until its input ends.
+/// Runs `tribunal driver SYSTEM ARGUMENTS`, and returns whether the command should exit with
+/// success. Without arguments, it is the driver of the system, until its input ends. The built-in
+/// manifests also use it for other commands:
 ///
-/// With the arguments `leads` and an address, returns whether that node leads instead.
-///
-/// For etcd, `remove` and `add` with the address of a member and a peer URL change the members.
-/// `compact` and `defragment` with an address maintain a node, and `digest` prints its keys.
-///
-/// For Maelstrom, `node` with further arguments runs a node instead of the driver.
+/// | system | arguments | effect |
+/// |---|---|---|
+/// | etcd, Redis | `leads` and an address | succeeds if that node leads |
+/// | etcd | `remove` or `add`, the address of a member, and a peer URL | changes the members |
+/// | etcd | `compact` or `defragment`, and an address | maintains that node |
+/// | etcd | `digest` and an address | prints that node's keys |
+/// | Maelstrom | `node` and further arguments | runs a node |
 ///
 /// # Errors
 ///
@@ -224,28 +238,29 @@ fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()
                 println!("{}", json!({ "type": "hello_ok", "version": 1 }));
             }
             "open" => {
-                let (ask, asked) = channel();
-                clients.insert(client, ask);
+                let (sender, operations) = channel();
+                clients.insert(client, sender);
                 let access = access.clone();
                 thread::spawn(move || {
-                    serve_client((protocol.client)(access, &line.address), asked)
+                    serve_client((protocol.client)(access, &line.address), operations)
                 });
                 println!("{}", json!({ "type": "open_ok", "client": client }));
             }
             "invoke" => {
-                if let Some(ask) = clients.get(&client) {
-                    // The client's thread lives until the client is closed.
-                    let _ = ask.send(line.asked);
+                if let Some(sender) = clients.get(&client) {
+                    // The client's thread lives until the client is closed, so this cannot fail.
+                    let _ = sender.send(line.asked);
                 }
             }
-            // The only other type of request is `close`.
+            // The only other type of request is `close`. Dropping the sender ends the thread.
             _ => drop(clients.remove(&client)),
         }
     }
     Ok(())
 }
 
-/// Returns whether the node at this address believes that it is the leader.
+/// Returns whether the node at this address believes that it is the leader. Any `system` other than
+/// `redis` is taken for etcd.
 pub fn leads(system: &str, address: &str) -> bool {
     match system {
         "redis" => redis::is_leader(address),
@@ -253,18 +268,19 @@ pub fn leads(system: &str, address: &str) -> bool {
     }
 }
 
-fn serve_client(mut perform: OpHandler, asked: Receiver<DriverOp>) {
-    for asked in asked {
-        let id = asked.id;
-        let mut answer = match perform(&asked) {
+/// Performs one client's operations in order, and prints a line with the outcome of each.
+fn serve_client(mut perform: OpHandler, operations: Receiver<DriverOp>) {
+    for operation in operations {
+        let id = operation.id;
+        let mut answer = match perform(&operation) {
             Ok(value) => json!({ "type": "ok", "id": id, "value": value }),
             Err(OpError::Refused) => json!({ "type": "fail", "id": id }),
             Err(OpError::Failed(why)) => json!({ "type": "fail", "id": id, "error": why }),
-            // Even a read ends with `info`: `fail` would count as a refusal, and a node that hangs
-            // has refused nothing.
+            // A read has no effect, so `fail` would be true of it. But the harness would conclude
+            // that the node has turned the request down, when it may hang. So reads get `info` too.
             Err(OpError::Unknown(why)) => json!({ "type": "info", "id": id, "error": why }),
         };
-        if let Some(host) = asked.answered_by.get() {
+        if let Some(host) = operation.answered_by.get() {
             answer["answered_by"] = json!(host);
         }
         // A single write keeps the line whole, even if other threads print too.
@@ -281,14 +297,16 @@ fn lock_token() -> String {
     format!("{}-{since}-{next}", std::process::id())
 }
 
-/// Splits a node's address into host and port. `port` is the default if the address has none.
-fn host_port(address: &str, port: u16) -> HostPort {
+/// Splits a node's address into host and port.
+fn host_port(address: &str, default_port: u16) -> HostPort {
     match NodeAddress::parse(address) {
-        Some(place) => (place.host, place.port.unwrap_or(port)),
-        None => (address.to_owned(), port),
+        Some(parsed) => (parsed.host, parsed.port.unwrap_or(default_port)),
+        None => (address.to_owned(), default_port),
     }
 }
 
+/// Connects to the first address of the host that accepts. An error is `Failed`, because no request
+/// has been sent yet.
 fn connect((host, port): &HostPort) -> Result<TcpStream, OpError> {
     let opened = (host.as_str(), *port).to_socket_addrs().and_then(|found| {
         let mut opened = Err(io::Error::other("the name has no address"));

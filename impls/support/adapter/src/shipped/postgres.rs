@@ -24,6 +24,8 @@ mod login;
 const PORT: u16 = 5432;
 const DEFAULT_NAME: &str = "postgres";
 
+/// The text of an `OpError::Failed` for a transaction that lost a conflict. `client` recognises the
+/// error by this text.
 const CONFLICT: &str = "it had a conflict with another transaction";
 
 /// The statement that creates the table after each login. The server may refuse it harmlessly:
@@ -47,13 +49,13 @@ pub fn client(access: Access, address: &str) -> OpHandler {
             done => done,
         };
         // Keep the connection only if its transaction has certainly ended.
-        let is_over = match &done {
+        let has_transaction_ended = match &done {
             Ok(_) => true,
             // After an unknown outcome, the state of the connection is unknown too.
             Err(OpError::Unknown(_)) => false,
             Err(_) => connection.query("ROLLBACK").is_ok(),
         };
-        open = is_over.then_some(connection);
+        open = has_transaction_ended.then_some(connection);
         done
     })
 }
@@ -70,20 +72,25 @@ fn log_in(access: &Access, at: &HostPort) -> Result<PgConnection, OpError> {
 }
 
 /// Performs one operation in a transaction of its own.
-fn transaction(on: &mut PgConnection, access: &Access, op: &DriverOp) -> Result<Value, OpError> {
+fn transaction(
+    connection: &mut PgConnection,
+    access: &Access,
+    op: &DriverOp,
+) -> Result<Value, OpError> {
     let level = access.isolation.as_sql();
-    execute(on, &format!("BEGIN ISOLATION LEVEL {level}"))?;
-    let value = perform(on, op)?;
+    execute(connection, &format!("BEGIN ISOLATION LEVEL {level}"))?;
+    let value = perform(connection, op)?;
     if let Some(statement) = &access.before_commit {
-        execute(on, statement)?;
+        execute(connection, statement)?;
     }
 
-    match on.query("COMMIT") {
+    match connection.query("COMMIT") {
         // If an earlier statement was refused, `COMMIT` rolls back without an error.
-        Ok(QueryResult { tag: done, .. }) if done == "ROLLBACK" => {
+        Ok(QueryResult { tag, .. }) if tag == "ROLLBACK" => {
             Err(OpError::Failed("it was rolled back".to_owned()))
         }
-        // After a cancelled wait for its standby, a commit is only local (syncrep.c in PostgreSQL).
+        // If the wait for a synchronous standby is cancelled, the commit succeeds with a warning
+        // (syncrep.c in PostgreSQL). It is then only local, and a failover may lose it.
         Ok(QueryResult {
             warning: Some(why), ..
         }) => Err(OpError::Unknown(format!("committed with a warning: {why}"))),
@@ -99,8 +106,8 @@ fn conflict() -> OpError {
 
 /// Executes a statement before the `COMMIT`. Any error is a definite failure, because nothing takes
 /// effect without the `COMMIT`.
-fn execute(on: &mut PgConnection, statement: &str) -> Result<QueryResult, OpError> {
-    on.query(statement).map_err(|error| match error {
+fn execute(connection: &mut PgConnection, statement: &str) -> Result<QueryResult, OpError> {
+    connection.query(statement).map_err(|error| match error {
         PgError::Refused(state, _) if is_rolled_back(&state) => conflict(),
         PgError::Refused(_, why) | PgError::Lost(why) => OpError::Failed(why),
     })
@@ -113,14 +120,14 @@ fn is_rolled_back(state: &str) -> bool {
 }
 
 /// Executes the statements of an operation, without the `COMMIT`.
-fn perform(on: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
-    let key = quoted(&op.key);
+fn perform(connection: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
+    let key = json_literal(&op.key);
     match (&*op.f, &op.value) {
-        ("read", Value::Map(accounts)) => balances(on, accounts),
-        ("read", _) => read(on, &key),
-        ("write", value) => write(on, &key, value),
+        ("read", Value::Map(accounts)) => balances(connection, accounts),
+        ("read", _) => read(connection, &key),
+        ("write", value) => write(connection, &key, value),
         ("cas", Value::List(pair)) if pair.len() == 2 => {
-            let (old, new) = (quoted(&pair[0]), quoted(&pair[1]));
+            let (old, new) = (json_literal(&pair[0]), json_literal(&pair[1]));
             let change = match pair[0] {
                 Value::Null => {
                     format!("INSERT INTO tribunal VALUES ({key}, {new}) ON CONFLICT DO NOTHING")
@@ -129,36 +136,37 @@ fn perform(on: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
                     format!("UPDATE tribunal SET value = {new} WHERE key = {key} AND value = {old}")
                 }
             };
-            change_row(on, &change)
+            change_row(connection, &change)
         }
         ("txn", Value::List(micros)) => {
-            let done = micros.iter().map(|op| micro_op(on, op));
+            let done = micros.iter().map(|op| micro_op(connection, op));
             done.collect::<Result<_, _>>().map(Value::List)
         }
-        ("scan", Value::List(micros)) => scan(on, micros),
-        ("transfer", Value::Map(parts)) => transfer(on, parts),
+        ("scan", Value::List(micros)) => scan(connection, micros),
+        ("transfer", Value::Map(parts)) => transfer(connection, parts),
         (f, value) => Err(OpError::Failed(format!("{f} of {value} is not supported"))),
     }
 }
 
 /// Executes one micro-operation of a transaction, and returns it with the value that it read.
-fn micro_op(on: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
+fn micro_op(connection: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
     let parts = match op {
         Value::List(parts) => &parts[..],
         _ => &[],
     };
     match parts {
         [Value::Text(f), key, _] if f == "r" => {
-            let seen = read(on, &quoted(key))?;
+            let seen = read(connection, &json_literal(key))?;
             Ok(Value::List(vec!["r".into(), key.clone(), seen]))
         }
         [Value::Text(f), key, value] if f == "w" => {
-            write(on, &quoted(key), value).map(|_| op.clone())
+            write(connection, &json_literal(key), value).map(|_| op.clone())
         }
         [Value::Text(f), key, value] if f == "append" => {
             let element = literal(&format!("{value},"));
+            // `excluded.value` is the value that the upsert tried to insert.
             let whole = "tribunal.value || excluded.value";
-            upsert(on, &quoted(key), &element, whole).map(|_| op.clone())
+            upsert(connection, &json_literal(key), &element, whole).map(|_| op.clone())
         }
         _ => Err(OpError::Failed(format!(
             "{op} is not a step of a transaction"
@@ -168,29 +176,32 @@ fn micro_op(on: &mut PgConnection, op: &Value) -> Result<Value, OpError> {
 
 /// Performs a transaction whose reads are a single search for rows by their value. In this
 /// workload, a row either holds its own key as its value, or does not exist.
-fn scan(on: &mut PgConnection, micros: &[Value]) -> Result<Value, OpError> {
+fn scan(connection: &mut PgConnection, micros: &[Value]) -> Result<Value, OpError> {
     let sought = |op: &Value| match op {
         Value::List(parts) if parts.first() == Some(&"r".into()) => parts.get(1).cloned(),
         _ => None,
     };
     let keys = micros.iter().filter_map(sought);
-    let all: Vec<String> = keys.map(|key| quoted(&key)).collect();
+    let all: Vec<String> = keys.map(|key| json_literal(&key)).collect();
     let all = all.join(", ");
     let search = format!("SELECT value FROM tribunal WHERE value IN ({all})");
-    let found = execute(on, &search)?.rows;
+    let found = execute(connection, &search)?.rows;
     let done = micros.iter().map(|op| match sought(op) {
         Some(key) => {
             let is_there = found.contains(&Some(key.to_string()));
             let seen = if is_there { key.clone() } else { Value::Null };
             Ok(Value::List(vec!["r".into(), key, seen]))
         }
-        None => micro_op(on, op),
+        None => micro_op(connection, op),
     });
     done.collect::<Result<_, _>>().map(Value::List)
 }
 
-fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
-    let answer = execute(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
+fn read(connection: &mut PgConnection, key: &str) -> Result<Value, OpError> {
+    let answer = execute(
+        connection,
+        &format!("SELECT value FROM tribunal WHERE key = {key}"),
+    )?;
     match answer.rows.into_iter().next().flatten() {
         None => Ok(Value::Null),
         // A trailing comma marks a list.
@@ -201,20 +212,26 @@ fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
     }
 }
 
-fn write(on: &mut PgConnection, key: &str, value: &Value) -> Result<Value, OpError> {
-    upsert(on, key, &quoted(value), "excluded.value")
+fn write(connection: &mut PgConnection, key: &str, value: &Value) -> Result<Value, OpError> {
+    upsert(connection, key, &json_literal(value), "excluded.value")
 }
 
 /// Inserts the value `first`, or sets the value to the expression `later` if the key exists.
-fn upsert(on: &mut PgConnection, key: &str, first: &str, later: &str) -> Result<Value, OpError> {
+fn upsert(
+    connection: &mut PgConnection,
+    key: &str,
+    first: &str,
+    later: &str,
+) -> Result<Value, OpError> {
     let insert = format!("INSERT INTO tribunal VALUES ({key}, {first})");
     let upsert = format!("{insert} ON CONFLICT (key) DO UPDATE SET value = {later}");
-    change_row(on, &upsert)
+    change_row(connection, &upsert)
 }
 
 /// Executes a statement that should change one row. If it changes none, the operation is refused.
-fn change_row(on: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
-    match execute(on, statement)?.tag.ends_with(" 0") {
+fn change_row(connection: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
+    // The tag ends with the number of changed rows, as in `UPDATE 0`.
+    match execute(connection, statement)?.tag.ends_with(" 0") {
         true => Err(OpError::Refused),
         false => Ok(Value::Null),
     }
@@ -222,12 +239,15 @@ fn change_row(on: &mut PgConnection, statement: &str) -> Result<Value, OpError> 
 
 /// Reads the balances of several accounts at one instant. A single statement sees one snapshot at
 /// every isolation level.
-fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result<Value, OpError> {
+fn balances(
+    connection: &mut PgConnection,
+    accounts: &BTreeMap<String, Value>,
+) -> Result<Value, OpError> {
     let keys: Vec<String> = accounts.keys().map(|key| literal(key)).collect();
     let keys = keys.join(", ");
     // A result keeps only the first column, so key and value are joined into one.
     let pair = format!("SELECT key || ' ' || value FROM tribunal WHERE key IN ({keys})");
-    let rows = execute(on, &pair)?.rows.into_iter().flatten();
+    let rows = execute(connection, &pair)?.rows.into_iter().flatten();
     let pairs = rows.filter_map(|row| {
         let (key, value) = row.split_once(' ')?;
         Some((key.to_owned(), parse_stored(value)))
@@ -235,23 +255,26 @@ fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result
     Ok(Value::Map(pairs.collect()))
 }
 
-fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Value, OpError> {
+fn transfer(
+    connection: &mut PgConnection,
+    parts: &BTreeMap<String, Value>,
+) -> Result<Value, OpError> {
     let [from, to, amount] = ["from", "to", "amount"].map(|name| match parts.get(name) {
         Some(Value::Int(number)) => *number,
         _ => 0,
     });
-    let holds = "CAST(value AS bigint)";
-    for (key, more) in [(from, -amount), (to, amount)] {
+    let balance = "CAST(value AS bigint)";
+    for (key, change) in [(from, -amount), (to, amount)] {
         // The condition refuses a transfer that would overdraw the account.
-        let new = format!("UPDATE tribunal SET value = CAST({holds} + {more} AS text)");
-        let update = format!("{new} WHERE key = '{key}' AND {holds} + {more} >= 0");
-        change_row(on, &update)?;
+        let new = format!("UPDATE tribunal SET value = CAST({balance} + {change} AS text)");
+        let update = format!("{new} WHERE key = '{key}' AND {balance} + {change} >= 0");
+        change_row(connection, &update)?;
     }
     Ok(Value::Null)
 }
 
 /// A value's JSON as an SQL string literal.
-fn quoted(value: &Value) -> String {
+fn json_literal(value: &Value) -> String {
     literal(&value.to_string())
 }
 
@@ -375,7 +398,7 @@ mod tests {
 
     #[test]
     fn texts_stay_within_their_quotes() {
-        assert_eq!(quoted(&"it's".into()), r#"'"it''s"'"#);
+        assert_eq!(json_literal(&"it's".into()), r#"'"it''s"'"#);
     }
 
     mod sweeps {

@@ -1,6 +1,16 @@
-//! The built-in driver for Redis, and for any server that speaks its protocol. A client sends
-//! operations to its node only if that node leads. If the node is a Sentinel, the client asks it
-//! for the leader. A node of a cluster redirects the client to the owner of a key.
+//! The built-in driver for Redis, and for any server that speaks its protocol. Each client belongs
+//! to one node. Before each operation, it asks for the node's `ROLE`, which decides where the
+//! operation goes:
+//!
+//! | the node is | the operation |
+//! |---|---|
+//! | a master, or knows no roles | is sent to it |
+//! | a Sentinel | is sent to the master that the Sentinel names |
+//! | a replica in a Redis Cluster | is sent to it, and redirected to the owner of the key |
+//! | any other replica | fails without being sent, because a replica may return stale data |
+//!
+//! An operation ends with `OpError::Failed` only if it certainly had no effect, and otherwise with
+//! `OpError::Unknown`.
 //!
 //! Source: redis.io/docs/latest/develop/reference/protocol-spec,
 //! …/sentinel-clients, and the cluster specification ("MOVED Redirection").
@@ -37,7 +47,8 @@ struct RedisClient {
 
 struct Connection {
     stream: TcpStream,
-    /// The last response to `ROLE`; empty if the server knows no roles.
+    /// The last response to `ROLE`; empty if the server knows no roles. The first word is the role.
+    /// For a Sentinel, the names of the masters that it watches follow.
     role: Vec<String>,
     /// True if the server is part of a Redis Cluster. Such a server checks for each key whether it
     /// is the key's master.
@@ -64,12 +75,12 @@ pub fn is_leader(address: &str) -> bool {
 impl RedisClient {
     /// Performs an operation at the leader, and follows redirects.
     fn perform(&mut self, op: &DriverOp) -> Result<Value, OpError> {
-        let mut first = self.node.clone();
+        let mut target = self.node.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let (at, mut server) = self.find_leader(first).map_err(|failure| match failure {
-                // The operation has not been sent yet, so it has definitely failed. A read stays
-                // unknown: its failure would count as a refusal, and a node that hangs has refused
-                // nothing.
+            let (at, mut server) = self.find_leader(target).map_err(|failure| match failure {
+                // The operation has not been sent yet, so it has definitely failed. But a read
+                // stays unknown. The harness takes a failed read as a sign of a healthy node that
+                // declines reads, such as a standby, and that would excuse a node that hangs.
                 OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
                 other => other,
             })?;
@@ -81,8 +92,9 @@ impl RedisClient {
                 self.idle.insert(at.clone(), server);
             }
             match &result {
-                Err(OpError::Failed(why)) if let Some(owner) = moved_to(why, &at) => first = owner,
+                Err(OpError::Failed(why)) if let Some(owner) = moved_to(why, &at) => target = owner,
                 _ => {
+                    // Record the host that performed the operation, which may not be `self.node`.
                     op.answered_by.get_or_init(|| at.0);
                     return result;
                 }
@@ -98,14 +110,14 @@ impl RedisClient {
     fn find_leader(&mut self, mut at: HostPort) -> Result<(HostPort, Connection), OpError> {
         let mut server = self.take_connection(&at)?;
         if server.role() == Some("sentinel") {
-            let name = server.role.get(1).map_or("", String::as_str);
-            let known = call(
+            let master_name = server.role.get(1).map_or("", String::as_str);
+            let address = call(
                 &mut server.stream,
-                &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name],
+                &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", master_name],
             )?;
             self.idle.insert(at, server);
 
-            let [Some(host), Some(port)] = &known[..] else {
+            let [Some(host), Some(port)] = &address[..] else {
                 return Err(OpError::Failed("the Sentinel knows no leader".to_owned()));
             };
             at = (host.clone(), port.parse().unwrap_or(PORT));
@@ -156,6 +168,7 @@ impl Connection {
         self.role.first().map(String::as_str)
     }
 
+    /// Asks the server for its current role.
     fn update_role(&mut self) -> Result<(), OpError> {
         self.role = match call(&mut self.stream, &["ROLE"]) {
             Ok(role) => role.into_iter().flatten().collect(),
@@ -192,8 +205,10 @@ fn moved_to(error: &str, asked: &HostPort) -> Option<HostPort> {
 const RELEASE: &str =
     "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0";
 
-const IDS: &str = "tribunal-ids";
+/// The key of the counter from which the operation `generate` takes unique ids.
+const ID_COUNTER_KEY: &str = "tribunal-ids";
 
+/// Translates an operation of a workload into Redis commands, and their response into its result.
 fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, OpError> {
     let (key, value) = (op.key.to_string(), op.value.to_string());
     match &*op.f {
@@ -216,7 +231,7 @@ fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, 
             },
         },
         "increment" => call_number(server, &["INCR", &key]),
-        "generate" => call_number(server, &["INCR", IDS]),
+        "generate" => call_number(server, &["INCR", ID_COUNTER_KEY]),
         "acquire" => {
             let reply = call(server, &["SET", &key, token, "NX"])?;
             Ok(Value::Bool(matches!(reply[..], [Some(_)])))
@@ -253,6 +268,7 @@ fn call_number(stream: &mut TcpStream, words: &[&str]) -> Result<Value, OpError>
     Ok(parse_stored(text.unwrap_or("no number")))
 }
 
+/// Connects to a server, and authenticates if there is a password.
 fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     let mut server = connect(at)?;
     let password = access.password("REDISCLI_AUTH");
@@ -313,6 +329,7 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
         left -= 1;
         let mut line = String::new();
         let size = answer.read_line(&mut line).map_err(unknown)?;
+        // The first byte is the kind. At the end of the stream, there is none.
         let (kind, rest) = line.trim_end().split_at(size.min(1));
         let count = rest.parse::<i64>().unwrap_or_default();
         // `*` begins an array, `$` a string and `-` an error. A negative length means nil.
@@ -365,7 +382,7 @@ mod tests {
 
     #[test]
     fn an_error_that_may_come_later_leaves_a_doubt() {
-        for (error, first) in [
+        for (error, is_before_effect) in [
             (
                 "READONLY You can't write against a read only replica.",
                 true,
@@ -374,7 +391,7 @@ mod tests {
             ("TIMEOUT not committed yet", false),
             ("ERR proposal dropped", false),
         ] {
-            assert_eq!(is_definite(error), first, "{error}");
+            assert_eq!(is_definite(error), is_before_effect, "{error}");
         }
     }
 

@@ -61,6 +61,7 @@ pub trait ModelledActors: 'static {
 /// The `ActorModel` for each cluster size that has one.
 pub struct ActorModels<A: Actor> {
     by_size: BTreeMap<u8, Box<dyn DynActorModel<A>>>,
+    /// The keys of `by_size`, in the form that `Assumption::Nodes` takes.
     sizes: &'static [u8],
     /// The properties of the models of all sizes, each listed once.
     properties: Vec<(&'static str, Expectation)>,
@@ -80,9 +81,12 @@ trait DynActorModel<A: Actor>: Send + Sync {
     /// state is beyond the boundary.
     fn holds(&self, property: &(&str, Expectation), state: ActorModelState<A>) -> Option<bool>;
 
+    /// Evaluates the model's `within_boundary`. `state` returns `None` while a save is under way.
+    /// Such a state counts as within, so that the search goes on until the save is complete.
     fn is_within_boundary(&self, state: &dyn Fn() -> Option<ActorModelState<A>>) -> bool;
 
-    /// Returns whether the model would add this message to its history.
+    /// Returns whether the model would add this message to its initial history. That reveals a
+    /// model that needs a history, which is not supported.
     fn records(&self, envelope: Envelope<&A::Msg>) -> bool;
 }
 
@@ -191,6 +195,8 @@ where
     }
 }
 
+/// Gives a state the type that the model's functions take. Tribunal records no stateright history,
+/// so callers pass the model's initial one.
 fn with_history<A: Actor, H: Clone>(
     state: ActorModelState<A>,
     history: &H,
@@ -376,7 +382,7 @@ impl<S: ModelledActors> ModelledNode<S> {
     /// and cannot capture the position, so each position needs its own.
     const CHECKS: [Checks<Self>; 16] = {
         macro_rules! checks {
-            ($($place:literal)*) => { [$((Self::check::<$place>, Self::is_reached::<$place>)),*] };
+            ($($position:literal)*) => { [$((Self::check::<$position>, Self::is_reached::<$position>)),*] };
         }
         checks!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15)
     };
@@ -394,8 +400,8 @@ impl<S: ModelledActors> ModelledNode<S> {
     }
 
     /// Checks the `always` or `eventually` property at this position.
-    fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
-        let is_eventually = S::models().properties[PLACE].1 == Expectation::Eventually;
+    fn check<const POSITION: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
+        let is_eventually = S::models().properties[POSITION].1 == Expectation::Eventually;
         let Some(state) = Self::stateright_state(cluster) else {
             // A save is under way. An invariant is checked once it is complete. An `eventually`
             // property must hold in the end, and this state is not the end yet.
@@ -404,20 +410,22 @@ impl<S: ModelledActors> ModelledNode<S> {
                 false => Ok(()),
             };
         };
-        match Self::holds(PLACE, state) {
+        match Self::holds(POSITION, state) {
             Some(false) => Err("its condition is false".to_owned()),
             Some(true) | None => Ok(()),
         }
     }
 
     /// Returns whether the `sometimes` property at this position holds.
-    fn is_reached<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> bool {
-        Self::stateright_state(cluster).and_then(|state| Self::holds(PLACE, state)) == Some(true)
+    fn is_reached<const POSITION: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> bool {
+        Self::stateright_state(cluster).and_then(|state| Self::holds(POSITION, state)) == Some(true)
     }
 
-    fn holds(place: usize, state: ActorModelState<S::Actor>) -> Option<bool> {
+    /// Evaluates the property at this position, in the model of the state's size. Returns `None`
+    /// if that model lacks the property, or the state is beyond its boundary.
+    fn holds(position: usize, state: ActorModelState<S::Actor>) -> Option<bool> {
         let model = S::models().of_size(state.actor_states.len());
-        model.holds(&S::models().properties[place], state)
+        model.holds(&S::models().properties[position], state)
     }
 
     /// Converts the cluster to stateright's state. Returns `None` while any node's messages wait
@@ -433,7 +441,8 @@ impl<S: ModelledActors> ModelledNode<S> {
             actor_storages: Vec::new(),
         };
         for node in cluster.nodes() {
-            // `shown` is `None` for such a node. `.0.0` unwraps `Node` and `ModelledNode`.
+            // `shown` returns a node's state, or `None` while its messages wait for a save. `.0.0`
+            // unwraps `Node` and `ModelledNode`.
             let hosted = &cluster.shown(node)?.0.0;
             let (mut timers, mut choices) = (Timers::new(), RandomChoices::default());
             // A wakening is what a timer stands for: a timeout, or one case of a random choice.

@@ -6,8 +6,13 @@
 //! instance, and the nodes tell each other the highest instance. Only the latest [`LIVE_INSTANCES`]
 //! instances run.
 //!
-//! The protocol cannot tell an instance from a whole cluster. Within an instance, a node that
-//! starts it late merely seems slow, and so does a node that has ended it.
+//! The protocol cannot tell an instance from a whole cluster. Nodes start and end an instance at
+//! different times. But to its peers, a node that has not started it yet, or has already ended it,
+//! merely seems slow.
+//!
+//! `Instances` is the state machine that a process runs. It passes each input to the node of the
+//! right instance (`step_node`), and tags that node's outputs with the instance (`forward`). Its
+//! own messages and answers have `Gate::Now`: they do not wait for the disk.
 
 mod server;
 
@@ -60,7 +65,8 @@ pub(crate) enum InstanceTimer<T> {
     Announce,
 }
 
-/// A request to an instance. Without a call, it only starts the instance. Instance 0 starts none.
+/// A request to an instance. Without a call, it only starts the instance. Instances count from 1,
+/// so a request for 0 starts none.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct InstanceRequest<C> {
     instance: Instance,
@@ -157,11 +163,11 @@ impl<P: Protocol> Instances<P> {
                 Tagged::Of(instance, message) => {
                     // The message may be this node's first news of the instance.
                     self.advance_to(instance, host);
-                    self.call(instance, Input::Message { from, message }, host);
+                    self.step_node(instance, Input::Message { from, message }, host);
                 }
             },
             Input::Timer(InstanceTimer::Of(instance, timer)) => {
-                self.call(instance, Input::Timer(timer), host);
+                self.step_node(instance, Input::Timer(timer), host);
             }
             Input::Timer(InstanceTimer::Announce) => {
                 self.announce(host);
@@ -187,7 +193,7 @@ impl<P: Protocol> Instances<P> {
         match call {
             Some(request) if self.live.contains_key(&instance) => {
                 self.waiting.insert(id, instance);
-                self.call(instance, Input::Request { id, request }, host);
+                self.step_node(instance, Input::Request { id, request }, host);
             }
             Some(_) => {
                 let never = Outcome::Never("this instance has ended".to_owned());
@@ -203,18 +209,19 @@ impl<P: Protocol> Instances<P> {
             false => self.sessions.remove(&peer),
         };
         for instance in self.oldest()..=self.highest {
-            self.call(instance, Input::Link { peer, up }, host);
+            self.step_node(instance, Input::Link { peer, up }, host);
         }
     }
 
-    /// Tells each instance how many of its own persists are durable.
+    /// Handles the news that the oldest `count` persists are durable. Tells each instance how many
+    /// of them were its own.
     fn on_saved(&mut self, count: usize, host: &mut InstanceHost<'_, '_, P>) {
         let mut counts: BTreeMap<Instance, usize> = BTreeMap::new();
         for instance in self.saving.drain(..count).flatten() {
             *counts.entry(instance).or_default() += 1;
         }
         for (instance, count) in counts {
-            self.call(instance, Input::Persisted(count), host);
+            self.step_node(instance, Input::Persisted(count), host);
         }
     }
 
@@ -241,7 +248,7 @@ impl<P: Protocol> Instances<P> {
             self.start(instance, &P::Disk::default(), host);
             // A new instance has missed the start of the sessions that are up.
             for peer in self.sessions.clone() {
-                self.call(instance, Input::Link { peer, up: true }, host);
+                self.step_node(instance, Input::Link { peer, up: true }, host);
             }
         }
     }
@@ -264,6 +271,7 @@ impl<P: Protocol> Instances<P> {
         }
     }
 
+    /// Starts the node of an instance from this disk.
     fn start(&mut self, instance: Instance, disk: &P::Disk, host: &mut InstanceHost<'_, '_, P>) {
         if let Some(watcher) = &mut host.watcher {
             watcher.before_start(instance, disk);
@@ -283,7 +291,7 @@ impl<P: Protocol> Instances<P> {
     }
 
     /// Gives an input to the node of an instance, unless the instance has ended.
-    fn call(
+    fn step_node(
         &mut self,
         instance: Instance,
         input: Input<Node<P>>,

@@ -2,8 +2,11 @@
 //!
 //! A search must clone, hash and compare each node, and a library's node usually supports none of
 //! that. So the search stores a `HostedNode` instead: a digest, and the inputs that have led to it.
-//! The library's *real node* is kept in a pool of limited size, and a `Ticket` finds it there. If
-//! it has been evicted, it is rebuilt by replaying the inputs.
+//! The library's *real node*, a `LiveNode`, is kept in a pool of limited size, and a `Ticket` finds
+//! it there. If it has been evicted, it is rebuilt by replaying the inputs.
+//!
+//! In `tribunal run`, the same code runs as a process (`Setup::is_process`). A process never
+//! returns to an earlier state. So it keeps its one real node, and records no inputs.
 //!
 //! Two states are equal if their digests are. The digest is a hash of one of two things:
 //!
@@ -45,7 +48,7 @@ pub struct HostedNode<L: Library> {
     /// Identifies the state: a hash of the fingerprint, or of all inputs.
     digest: u128,
     start: Arc<StartState<L>>,
-    /// All inputs since the start, from which the node can be rebuilt. A server keeps none.
+    /// All inputs since the start, from which the node can be rebuilt. A process keeps none.
     history: Option<Arc<InputChain<Call<L>>>>,
     input_count: u64,
     // The next four fields are copied from the real node, for the properties.
@@ -108,17 +111,21 @@ impl<L: Library> HostedNode<L> {
     pub(super) fn rebuild(&self) -> LiveNode<L> {
         let setup = self.setup();
         assert!(!setup.is_process, "a process has one node, and keeps it");
-        let first = self.history.as_deref();
-        let past = std::iter::successors(first, |past| past.before.as_deref());
-        let inputs: Vec<_> = past.map(|past| &past.last).collect();
+        let newest = self.history.as_deref();
+        let chain = std::iter::successors(newest, |link| link.before.as_deref());
+        let newest_first: Vec<_> = chain.map(|link| &link.last).collect();
         let (mut live, _) = LiveNode::start(&self.start.disk, setup);
-        for input in inputs.into_iter().rev() {
+        for input in newest_first.into_iter().rev() {
             live.handle_input(input, setup);
         }
         live
     }
 
     /// Gives an input to the real node, performs its actions, and updates this state.
+    ///
+    /// The state stays the same in two cases: the node refuses a request, or its fingerprint does
+    /// not change. The real node then goes back to the pool under its old ticket. Otherwise, the
+    /// state gets a new digest and a new ticket.
     fn handle_input(&mut self, input: NodeInput<Call<L>>, host: &mut Host<'_, Self>) {
         let mut live: LiveNode<L> = self.ticket.take().unwrap_or_else(|| self.rebuild());
         if uses_fingerprint(host.setup()) {
@@ -153,8 +160,7 @@ impl<L: Library> HostedNode<L> {
 
         let digest = node_digest(&live, host.setup(), (self.digest, &input));
         let before = self.clone();
-        // Only a model records the input: a process never returns to an earlier state, and may run
-        // for weeks.
+        // A process may run for weeks, and is never rebuilt, so only a search records the input.
         if !host.setup().is_process {
             self.history = Some(Arc::new(InputChain {
                 last: input,
@@ -162,11 +168,12 @@ impl<L: Library> HostedNode<L> {
             }));
         }
 
-        // An unchanged digest means that the input had no effect. Keep the earlier state, with its
-        // shorter history.
+        // An unchanged digest means that the input had no effect. Keep the earlier state, whose
+        // shorter history is quicker to replay.
         if digest == self.digest {
             if uses_fingerprint(host.setup()) {
-                // Test that both nodes really behave alike. If not, the check ends with an error.
+                // The fingerprint claims that the node is the same with and without this input. If
+                // the two behave differently, the check ends with an error.
                 compare_nodes(&before, self);
             }
             *self = before;
@@ -264,6 +271,8 @@ impl<L: Library> Protocol for HostedNode<L> {
         self.handle_input(NodeInput::Link(peer, up), host);
     }
 
+    /// Returns the first word of the message's `Debug` text, which is usually the name of its
+    /// variant.
     fn kind(message: &Packet<L>) -> Option<String> {
         let shown = format!("{message:?}");
         let word = shown.split(|letter: char| !letter.is_alphanumeric()).next();
@@ -282,10 +291,10 @@ impl<L: Library> Protocol for HostedNode<L> {
 
     /// Returns whether `core`, the nodes that are up and connected, must serve clients.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // If the voters can change, a change may be known only to some nodes, so look at every
-        // node's list of voters. Another change may be under way too. So the running voters must
-        // still be a majority if one voter is added or removed: that takes 3 of 3, 3 of 4, or 4 of
-        // 5. `believed` is a node's state in memory.
+        // With fixed voters, a majority is enough. If the voters can change, a change may be known
+        // only to some nodes, so look at the list of voters in each node's memory (`believed`).
+        // Another change may be under way too. So the running voters must still be a majority if
+        // one voter is added or removed: that takes 3 of 3, 3 of 4, or 4 of 5.
         let mut nodes = cluster.nodes();
         nodes.all(|node| match &cluster.believed(node).voters {
             None => core.len() > cluster.size() / 2,
@@ -323,13 +332,15 @@ fn copies_agree<L: Library>(
     _: &Model<HostedNode<L>>,
     cluster: &Cluster<HostedNode<L>>,
 ) -> Result<(), String> {
+    // A node is not `shown` while its outputs wait for the disk, since a crash could undo its
+    // state.
     let with_id = |id| Some((id, cluster.shown(id)?));
     let shown: Vec<_> = cluster.nodes().filter_map(with_id).collect();
-    for (index, (two, second)) in shown.iter().enumerate() {
-        for (one, first) in &shown[..index] {
+    for (index, (second_id, second)) in shown.iter().enumerate() {
+        for (first_id, first) in &shown[..index] {
             if first.decided == second.decided && first.object != second.object {
                 return Err(format!(
-                    "after {} entries, {one} has {:?}, and {two} has {:?}",
+                    "after {} entries, {first_id} has {:?}, and {second_id} has {:?}",
                     first.decided, first.object, second.object
                 ));
             }

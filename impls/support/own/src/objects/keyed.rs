@@ -40,15 +40,19 @@ fn at_key<S: Default + PartialEq, R>(
 ) -> R {
     let mut object = state.remove(&key).unwrap_or_default();
     let answer = perform(&mut object);
-    // A read must not create an object.
+    // A read must leave the map unchanged. An entry with the default state would make it differ
+    // from a map that means the same.
     if object != S::default() {
         state.insert(key, object);
     }
     answer
 }
 
-/// The index of the first sample call that uses key 1. `Object::change(n)` returns an object's
-/// `n`th sample call. Here, calls 15, 31, 47 and so on use key 1, and all others key 0.
+/// Clients take their calls from a numbered list of samples: `Object::change(n)` returns the `n`th.
+/// Of this many samples in a row, one uses key 1, and all others use key 0.
+const SAMPLES_PER_CYCLE: u64 = 16;
+
+/// The number of the first sample call that uses key 1. The next are 31, 47 and so on.
 pub(crate) const OTHER_KEY: u8 = 15;
 
 impl<O: Object> Object for Keyed<O>
@@ -105,11 +109,12 @@ where
         }
     }
 
-    /// Returns the sample call with this index. Most use key 0, so that they conflict. One in
+    /// Returns the sample call with this number. Most use key 0, so that they conflict. One in
     /// sixteen uses key 1, which tests that reads of key 0 do not see it.
     fn change(number: u64) -> KeyedCall<O::Call> {
         let call = O::change(number);
-        let key = u64::from(number % 16 == u64::from(OTHER_KEY));
+        let uses_other_key = number % SAMPLES_PER_CYCLE == u64::from(OTHER_KEY);
+        let key = u64::from(uses_other_key);
         KeyedCall { key, call }
     }
 

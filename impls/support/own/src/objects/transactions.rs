@@ -45,14 +45,14 @@ impl Versions {
     /// its limit.
     fn run(&self, operations: &[Operation], moment: usize) -> Option<(Vec<OpResult>, Writes)> {
         let mut writes = Writes::new();
-        let mut seen = Vec::new();
+        let mut results = Vec::new();
         for operation in operations {
             let key = operation.key();
             // A transaction sees its own writes first, and otherwise its snapshot.
             let current = writes.get(&key).or_else(|| self.value_at(key, moment));
             let new_value = match (operation, current) {
                 (Operation::Read { .. }, current) => {
-                    seen.push(OpResult::Value(current.cloned()));
+                    results.push(OpResult::Value(current.cloned()));
                     continue;
                 }
                 (Operation::Write { value, .. }, _) => Value::Number(*value),
@@ -72,15 +72,17 @@ impl Versions {
                         Some(Value::List(_)) => return None,
                     };
                     let sum = number.checked_add(*amount)?;
-                    at_least.is_none_or(|least| sum >= least).then_some(())?;
+                    if at_least.is_some_and(|least| sum < least) {
+                        return None;
+                    }
                     Value::Number(sum)
                 }
                 (Operation::Append { .. }, Some(Value::Number(_))) => return None,
             };
-            seen.push(OpResult::Done);
+            results.push(OpResult::Done);
             writes.insert(key, new_value);
         }
-        Some((seen, writes))
+        Some((results, writes))
     }
 
     fn commit(&mut self, writes: Writes) {
@@ -111,9 +113,9 @@ impl Object for Transactions {
     /// Executes the transaction on the latest snapshot.
     fn perform(state: &mut Versions, Transaction(operations): &Transaction) -> Committed {
         // A transaction that cannot run writes nothing, and has no results.
-        let (seen, writes) = state.run(operations, state.commits).unwrap_or_default();
+        let (results, writes) = state.run(operations, state.commits).unwrap_or_default();
         state.commit(writes);
-        Committed(seen)
+        Committed(results)
     }
 
     /// Returns whether the transaction can commit now with the results `returned`, and commits it
@@ -126,19 +128,20 @@ impl Object for Transactions {
         Transaction(operations): &Transaction,
         returned: Option<&Committed>,
     ) -> bool {
-        let fits = |moment| {
-            let (seen, writes) = state.run(operations, moment)?;
+        let writes_if_begun_at = |moment| {
+            let (results, writes) = state.run(operations, moment)?;
             // The first committer wins: none of the written keys may have changed since the
             // snapshot.
-            let is_first = writes.keys().all(|key| {
+            let has_no_conflict = writes.keys().all(|key| {
                 let last = state.keys.get(key).and_then(|versions| versions.last());
                 last.is_none_or(|(commit, _)| *commit <= moment)
             });
-            let is_same = returned.is_none_or(|Committed(responded)| *responded == seen);
-            (is_first && is_same).then_some(writes)
+            let has_same_results =
+                returned.is_none_or(|Committed(responded)| *responded == results);
+            (has_no_conflict && has_same_results).then_some(writes)
         };
         // Try the latest snapshot first.
-        let found = (0..=state.commits).rev().find_map(fits);
+        let found = (0..=state.commits).rev().find_map(writes_if_begun_at);
         found.map(|writes| state.commit(writes)).is_some()
     }
 

@@ -29,8 +29,10 @@
 //! # What is checked
 //!
 //! Invariants, and *rules* that compare a node before and after a step, are checked after each
-//! handler. But the checks may take only about half of the replay's time, and are skipped while
-//! that is used up.
+//! handler. Checks are slow, so they may take only about half of the replay's time. While that
+//! share is used up, steps go unchecked, and the nodes' states are not copied into the view.
+//! `refresh` makes up for those copies before the next check. Names with `judge` refer to these
+//! checks.
 //!
 //! A *property of the end*, such as convergence, must hold once faults and requests have stopped:
 //!
@@ -69,8 +71,8 @@ pub(super) struct RunFollower<P: Protocol> {
     /// The checks to make; see `checks_steps` and `checks_end_of_run`.
     which: RunProperties,
     instances: BTreeMap<Instance, FollowedInstance<P>>,
-    /// The oldest live instance. A node that crashes may restart earlier instances, but has no
-    /// peers in them.
+    /// The oldest instance that some node still has. After a crash, a node may start earlier
+    /// instances again. All other nodes have dropped them, so their handlers are ignored.
     oldest: Instance,
     /// The nodes whose copy in the view is out of date, because their last steps were not checked.
     stale: BTreeSet<(Instance, NodeId)>,
@@ -102,7 +104,7 @@ struct FollowedInstance<P: Protocol> {
     /// finish it.
     is_dropped_by_a_node: bool,
     /// The indices of the properties of the end that have been seen to hold.
-    held_at_end: BTreeSet<usize>,
+    satisfied_at_end: BTreeSet<usize>,
 }
 
 /// The surroundings of a node in the view: its disk, its timers, and the outputs that wait for its
@@ -113,8 +115,16 @@ struct FollowedHost<P: Protocol> {
     timers: BTreeSet<P::Timer>,
     /// The records of each persist that is not yet durable, oldest first.
     outstanding: VecDeque<Vec<<P::Disk as Disk>::Saved>>,
-    /// Each waiting output with the number of persists that it waits for; `None` for a response.
-    held: VecDeque<(usize, Option<ObservedMessage>)>,
+    /// The outputs that have not left yet, in order.
+    held: VecDeque<HeldOutput>,
+}
+
+/// A message or a response that waits for the disk, or behind another that does.
+struct HeldOutput {
+    /// The number of persists that must become durable first.
+    persists_ahead: usize,
+    /// `None` for a response to a client, which never enters the view's network.
+    message: Option<ObservedMessage>,
 }
 
 impl<P: Protocol> FollowedHost<P> {
@@ -144,14 +154,14 @@ impl<P: Protocol> FollowedInstance<P> {
                 // The connection to the peer has broken or begun. A message belongs to the
                 // connection on which it was sent, so those that still wait for the disk are lost.
                 let is_to_peer = |message: &ObservedMessage| message.to() == *peer;
-                (self.host(id).held).retain(|(_, it)| !it.as_ref().is_some_and(is_to_peer));
+                (self.host(id).held).retain(|it| !it.message.as_ref().is_some_and(is_to_peer));
             }
             Input::Persisted(count) => {
                 let host = self.host(id);
                 for record in host.outstanding.drain(..*count).flatten() {
                     host.disk.save(&record);
                 }
-                for (persists_ahead, _) in &mut host.held {
+                for HeldOutput { persists_ahead, .. } in &mut host.held {
                     *persists_ahead = persists_ahead.saturating_sub(*count);
                 }
             }
@@ -188,15 +198,17 @@ impl<P: Protocol> FollowedInstance<P> {
             } else {
                 0
             };
-            host.held.push_back((persists_ahead, message));
+            host.held.push_back(HeldOutput {
+                persists_ahead,
+                message,
+            });
         }
 
         // Outputs leave in order, so an output that waits for the disk holds up all later ones.
-        while let Some((_, left)) = host
-            .held
-            .pop_front_if(|(persists_ahead, _)| *persists_ahead == 0)
-        {
-            left.into_iter().for_each(|it| self.cluster.send(it));
+        while let Some(leaving) = host.held.pop_front_if(|it| it.persists_ahead == 0) {
+            if let Some(message) = leaving.message {
+                self.cluster.send(message);
+            }
         }
     }
 
@@ -212,10 +224,12 @@ impl<P: Protocol> FollowedInstance<P> {
     }
 
     /// Copies the current state of a node into the view.
-    fn show(&mut self, model: &Model<P>, id: NodeId, node: &Node<P>) {
+    fn copy_into_view(&mut self, model: &Model<P>, id: NodeId, node: &Node<P>) {
         let host = self.host(id);
-        let shown = ObservedNode::new(model, node.clone(), host.disk.clone(), host.held.is_empty());
-        self.cluster.nodes.insert(id, shown);
+        // Invariants see a node only while none of its outputs waits for the disk.
+        let is_shown = host.held.is_empty();
+        let observed = ObservedNode::new(model, node.clone(), host.disk.clone(), is_shown);
+        self.cluster.nodes.insert(id, observed);
     }
 }
 
@@ -292,13 +306,14 @@ impl<P: Protocol> RunFollower<P> {
     ) {
         let since = self.judge.now();
         self.stale.retain(|(instance, id)| {
-            // A crash may have made the node forget the instance, until it hears of it again.
+            // A crash may have made the node forget the instance, until it hears of it again. The
+            // node then stays in `stale`.
             let (Some(node), Some(followed)) =
                 (node_of(*id, *instance), self.instances.get_mut(instance))
             else {
                 return true;
             };
-            followed.show(&self.model, *id, node);
+            followed.copy_into_view(&self.model, *id, node);
             false
         });
         self.judge.count_time(since);
@@ -332,13 +347,15 @@ impl<P: Protocol> RunFollower<P> {
         if is_at_rest && followed.has_all_nodes() && self.is_up_to_date(instance) {
             self.findings.checked_ends += 1;
             // This state is final, so it is not enough that a property held in an earlier one.
-            self.followed(instance).held_at_end.clear();
+            self.followed(instance).satisfied_at_end.clear();
             if let Some(unmet) = self.judge_end(instance) {
                 self.report(instance, unmet, Some((self.call.node, self.call.line)));
             }
         }
     }
 
+    /// Returns the findings. `is_complete` is true if every trace was replayed in full. A violation
+    /// ends the replay early, but decides the result all the same.
     pub(super) fn into_findings(self, is_complete: bool) -> RunFindings {
         RunFindings {
             properties: self.judge.properties,
@@ -353,6 +370,7 @@ impl<P: Protocol> RunFollower<P> {
         self.stale.range(nodes).next().is_none()
     }
 
+    /// Returns whether the current call is checked in this instance.
     fn is_judged(&self, instance: Instance) -> bool {
         self.call.is_judged && self.is_up_to_date(instance)
     }
@@ -364,7 +382,7 @@ impl<P: Protocol> RunFollower<P> {
             cluster: ObservedCluster::default(),
             hosts: BTreeMap::new(),
             is_dropped_by_a_node: false,
-            held_at_end: BTreeSet::new(),
+            satisfied_at_end: BTreeSet::new(),
         };
         for &id in &self.setup.nodes {
             let config = &Setup {
@@ -380,7 +398,7 @@ impl<P: Protocol> RunFollower<P> {
                 .hosts
                 .insert(id, FollowedHost::new(disk, has_started));
             followed.apply_outputs(id, outputs.as_slice());
-            followed.show(&self.model, id, &node);
+            followed.copy_into_view(&self.model, id, &node);
         }
         followed
     }
@@ -431,7 +449,7 @@ impl<P: Protocol> RunFollower<P> {
     }
 
     /// Records the properties of the end that hold now. Returns the violation of the first that has
-    /// not held yet.
+    /// not held yet. Checks nothing if the view is out of date, or the instance lacks a node.
     fn judge_end(&mut self, instance: Instance) -> Option<Violation> {
         let is_up_to_date = self.is_up_to_date(instance);
         let followed = self.instances.get_mut(&instance)?;
@@ -442,12 +460,12 @@ impl<P: Protocol> RunFollower<P> {
         let mut unmet = None;
         for place in 0..self.judge.properties.len() {
             let property = &self.judge.properties[place];
-            if !property.is_of_end() || followed.held_at_end.contains(&place) {
+            if !property.is_of_end() || followed.satisfied_at_end.contains(&place) {
                 continue;
             }
             let name = property.name;
             match self.judge.judge_end(place, &followed.cluster) {
-                Some(Ok(())) => _ = followed.held_at_end.insert(place),
+                Some(Ok(())) => _ = followed.satisfied_at_end.insert(place),
                 Some(Err(why)) => unmet = unmet.or(Some(Violation::new(name, why))),
                 None => {}
             }
@@ -490,7 +508,8 @@ impl<P: Protocol> InstanceWatcher<P> for RunFollower<P> {
         if std::mem::replace(followed.host(id), started).has_started {
             followed.cluster.has_crashed = true;
         } else {
-            // The real start replaces the one that was assumed, whose messages cannot have arrived.
+            // `new_instance` has assumed a start of this node, and put its messages in flight. They
+            // were never really sent, so remove them. The real start sends its own.
             followed.cluster.forget_messages_of(id);
         }
     }
@@ -521,7 +540,7 @@ impl<P: Protocol> InstanceWatcher<P> for RunFollower<P> {
 
         let since = self.judge.now();
         let followed = self.instances.get_mut(&instance).expect("it has started");
-        followed.show(&self.model, id, node);
+        followed.copy_into_view(&self.model, id, node);
         self.findings.checked_steps += 1;
         self.judge_rules(instance, node);
         self.judge_invariants(instance);
@@ -538,7 +557,7 @@ impl<P: Protocol> InstanceWatcher<P> for RunFollower<P> {
             return;
         };
         if self.stale.remove(&(instance, id)) {
-            followed.show(&self.model, id, node);
+            followed.copy_into_view(&self.model, id, node);
         }
 
         // An instance can come to rest at any time, even during the faults. So this counts as a

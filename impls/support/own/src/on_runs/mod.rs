@@ -1,4 +1,6 @@
-//! Checks a protocol's own properties on a run, from the traces of its nodes.
+//! Checks the properties of a user's protocol on a run of real processes. The properties were
+//! written for the model checker, and need the states of all nodes at once. A run has only the
+//! *trace* of each node: the record of its inputs.
 //!
 //! The runtime merges the traces into one order of steps, in which every message is sent before it
 //! is received. The model checker could take the steps in that order too. This module repeats each
@@ -6,11 +8,13 @@
 //! then have. A violation is thus a state that the protocol can reach, even if the real nodes were
 //! not in it at the same moment.
 //!
-//! Every step is replayed, but not every step is checked: the `RunFollower` limits its checks to
-//! about half of the time of the replay.
+//! Checks are slow, so the `RunFollower` limits them to about half of the time of the replay. Every
+//! step is replayed, but a violation that lasts only for some unchecked steps is missed.
 //!
-//! An *instance* is one of many fresh executions of a short-lived protocol within a run. A
-//! *property of the end* must hold once faults and requests have stopped, as convergence does.
+//! A *call* in a trace is either a start of a process, or a step. A protocol that ends soon,
+//! such as an election, is executed again and again within the same processes, so that the whole
+//! run tests something. Each execution is an *instance*. A *property of the end* must hold once
+//! faults and requests have stopped, as convergence does.
 
 mod follower;
 
@@ -108,7 +112,7 @@ pub(crate) fn check_run<P: Protocol>(
         nodes: BTreeMap::new(),
         follower: None,
     };
-    let is_complete = server.replay_merged(traces, &mut |call| replay.take(call))?;
+    let is_complete = server.replay_merged(traces, &mut |call| replay.replay_call(call))?;
 
     let Some(mut follower) = replay.follower else {
         return Ok(RunFindings::default());
@@ -151,6 +155,7 @@ impl<P: Protocol> RunMachine<P> {
         }
     }
 
+    /// Returns the oldest instance that this process has not ended.
     fn oldest(&self) -> Instance {
         match self {
             RunMachine::Whole(_) => WHOLE_CLUSTER,
@@ -160,17 +165,19 @@ impl<P: Protocol> RunMachine<P> {
 }
 
 impl<P: Protocol> RunReplay<P> {
-    /// Replays one traced call. Breaks if the replay should stop.
-    fn take(&mut self, call: TracedCall<'_>) -> ControlFlow<()> {
+    /// Replays one traced call. Breaks once a violation is found.
+    fn replay_call(&mut self, call: TracedCall<'_>) -> ControlFlow<()> {
         if let (None, TracedCause::Start { config, .. }) = (&self.follower, &call.cause) {
             let setup = config.downcast_ref().expect("a setup");
             self.follower = Some(RunFollower::new(setup, self.which));
         }
+        // A step before any start cannot be replayed.
         let Some(follower) = &mut self.follower else {
             return ControlFlow::Break(());
         };
-        // If the follower checks this call, it first needs the latest state of all nodes.
-        if follower.begin_call(&call) {
+        let is_checked = follower.begin_call(&call);
+        if is_checked {
+            // A check needs the latest state of all nodes.
             follower.refresh(|node, instance| self.nodes.get(&node)?.machine.node(instance));
         }
 

@@ -37,7 +37,7 @@ pub(crate) const FIXES: &[Fix] = &[Fix {
 }];
 
 /// The average number of bytes of calls that are resent each time the retry timer expires.
-const REPEATED_BYTES: u64 = 64 << 10;
+const RESENT_BYTES: u64 = 64 << 10;
 
 /// The size in bytes at which a log is compacted even if it has few entries.
 const LOG_BYTES_MAX: u64 = 64 << 20;
@@ -67,16 +67,16 @@ impl Hash for Load {
     }
 }
 
-/// Returns the number of leading values that fit into `most` bytes. The first value always counts,
-/// even if it is larger.
-fn count_within(sizes: impl Iterator<Item = u64>, most: u64) -> usize {
+/// Returns the number of leading values that fit into `bytes_max` bytes. The first value always
+/// counts, even if it is larger.
+fn count_within(sizes: impl Iterator<Item = u64>, bytes_max: u64) -> usize {
     let mut bytes = 0;
-    let begins_within = |size: &u64| {
-        let is_within = bytes == 0 || bytes + size <= most;
+    let fits = |size: &u64| {
+        let is_within = bytes == 0 || bytes + size <= bytes_max;
         bytes += size;
         is_within
     };
-    sizes.take_while(begins_within).count()
+    sizes.take_while(fits).count()
 }
 
 /// Returns the longest prefix of `entries` that fits into one message.
@@ -84,8 +84,8 @@ pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> 
     if setup.has_bug(UNBOUNDED) {
         return entries;
     }
-    let most = batch_bytes(MESSAGE_WEIGHT_MAX, setup);
-    &entries[..count_within(entries.iter().map(size_of_call), most)]
+    let bytes_max = batch_bytes(MESSAGE_WEIGHT_MAX, setup);
+    &entries[..count_within(entries.iter().map(size_of_call), bytes_max)]
 }
 
 impl Load {
@@ -103,7 +103,7 @@ impl Load {
             return sizes.count();
         }
 
-        let allowed = batch_bytes(REPEATED_BYTES, setup);
+        let allowed = batch_bytes(RESENT_BYTES, setup);
         let (mut count, mut spent) = (0, self.overdrawn);
         for size in sizes {
             if spent >= allowed {
@@ -112,7 +112,7 @@ impl Load {
             count += 1;
             spent += size;
         }
-        // The last call may overshoot the allowance. Charge the excess to later timeouts.
+        // The last call may overshoot the allowance. Charge the excess to later rounds.
         self.overdrawn = spent.saturating_sub(allowed);
         count
     }
@@ -129,11 +129,11 @@ impl Load {
         applied: u64,
         setup: &Setup,
     ) -> Option<u64> {
-        // The maximum number of entries. The setting is its logarithm.
-        let most = 1 << setup.setting_or_default(&COMPACT);
-        let is_long = applied - raft.log().base().index >= most;
+        // The setting is the logarithm of this number.
+        let entries_max = 1 << setup.setting_or_default(&COMPACT);
+        let is_long = applied - raft.log().base().index >= entries_max;
         if setup.has_bug(UNBOUNDED) {
-            return is_long.then_some(most / KEEP_ONE_IN);
+            return is_long.then_some(entries_max / KEEP_ONE_IN);
         }
         let bytes_max = batch_bytes(LOG_BYTES_MAX, setup);
         if !is_long && self.logged < bytes_max {
@@ -151,7 +151,7 @@ impl Load {
         }
 
         // Keep the latest entries, within a limit on both their number and their bytes.
-        let keep = most / KEEP_ONE_IN;
+        let keep = entries_max / KEEP_ONE_IN;
         let latest = raft
             .log()
             .slice(applied.saturating_sub(keep) + 1, keep.min(applied) as usize);
@@ -191,7 +191,7 @@ mod tests {
             [(); 5].map(|()| load.repeatable(sizes.iter().copied(), &setup()))
         };
         assert_eq!(counts(&[10; 7]), [7; 5]);
-        assert_eq!(counts(&[3 * REPEATED_BYTES; 7]), [1, 0, 0, 1, 0]);
+        assert_eq!(counts(&[3 * RESENT_BYTES; 7]), [1, 0, 0, 1, 0]);
     }
 
     #[test]

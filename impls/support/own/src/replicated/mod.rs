@@ -5,8 +5,18 @@
 //! its own copy has applied the call. A call that is in the log twice takes effect only once
 //! (Ongaro's dissertation, §6.3).
 //!
+//! A client's call passes through these steps:
+//!
+//! 1. `on_request` numbers it and keeps it in `pending`. `submit` sends it to the leader (`Ask`),
+//!    and `repeat_calls` does so again at each timeout.
+//! 2. The leader adds it to the log (`append_entry`).
+//! 3. Once it is committed, every node applies it to its copy (`apply`), and the node of step 1
+//!    responds to the client. The copy (`ObjectReplica`) recognises a repeated call by its node,
+//!    that node's start, and its number.
+//!
 //! To check a protocol that uses such an object, set [`LOG`] to 0: then only the first node keeps
-//! the log, which gives fewer states. `tribunal check raft` checks Raft itself.
+//! the log, which gives fewer states. That node sends each entry to the others (`Agreed`), and they
+//! ask for any that they lack (`Missing`). `tribunal check raft` checks Raft itself.
 
 mod bounds;
 mod replica;
@@ -132,7 +142,9 @@ pub enum Saved<C> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReplicaDisk<C> {
     raft: raft::Durable,
+    /// The number of `Saved::Started` records.
     starts: u64,
+    /// The log, if only this node keeps it.
     log: Vec<LogEntry<C>>,
 }
 
@@ -160,7 +172,7 @@ impl<C: Wire> Disk for ReplicaDisk<C> {
         match saved {
             Saved::Raft(record) => Raft::apply(&mut self.raft, record),
             Saved::Started => self.starts += 1,
-            Saved::Agreed(ask) => self.log.push(ask.clone()),
+            Saved::Agreed(entry) => self.log.push(entry.clone()),
         }
     }
 }
@@ -182,6 +194,7 @@ pub struct Replicated<O: Object>(ReplicaState<O::State, O::Call>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ReplicaState<S, C> {
+    /// This node's copy of the object, with the calls that it has applied.
     copy: ObjectReplica<S, C>,
     /// The position in the log that the copy has reached.
     applied: u64,
@@ -194,7 +207,8 @@ struct ReplicaState<S, C> {
     starts: u64,
     /// The number of calls that the node has sent since its start.
     call_count: u64,
-    /// The calls of this node that are not yet in the log.
+    /// The calls of this node that its copy has not completed yet, by number, each with the
+    /// client's request.
     pending: BTreeMap<u64, (RequestId, C)>,
     /// The bytes of pending calls, of recent log entries and of resends, each of which has a limit.
     load: Load,
@@ -286,8 +300,9 @@ where
     fn repeat_calls(&mut self, host: &mut Host<'_, Self>) {
         let sizes = self.0.pending.values().map(|(_, call)| size_of_call(call));
         let count = self.0.load.repeatable(sizes, host.setup);
-        // Only a limited number of bytes is resent at each timeout. Earlier resends have exceeded
-        // that, so try again at the next timeout.
+        // Each timeout allows a limited number of bytes to be resent. `count` is 0 if earlier
+        // resends have used up this timeout's share. The loop below then sets no timer, so set it
+        // here.
         if count == 0 && !self.0.pending.is_empty() {
             host.set_timer(Timer::Again, Span::Retry);
         }
@@ -363,10 +378,10 @@ where
             self.0.load.logged += entry.weight();
             match &entry.command {
                 Command::Call(object::Call::Other(bytes)) => {
-                    let ask: LogEntry<O::Call> =
+                    let call_entry: LogEntry<O::Call> =
                         postcard::from_bytes(bytes).expect("what was written can be read");
-                    others_wait |= ask.from != host.id();
-                    self.apply(&ask, host);
+                    others_wait |= call_entry.from != host.id();
+                    self.apply(&call_entry, host);
                 }
                 _ => self.0.applied += 1,
             }
@@ -421,7 +436,8 @@ where
 fn raft_config(setup: &Setup) -> raft::Config {
     let mut config = raft::Config::new(setup.id, setup.nodes.iter().copied());
     config.compact_after = None;
-    // Raft's configuration has no field for lowered limits, so they are encoded in `compact_keep`.
+    // Settings may lower the lengths of Raft's queue and batches. Raft's configuration has no field
+    // for that, so `mark` encodes these limits in the upper bits of `compact_keep`.
     config.compact_keep = log_limits(setup).mark(config.compact_keep);
 
     // To replay a trace of an earlier release, switch on the bugs that Raft had in that release.
@@ -541,8 +557,8 @@ where
             Message::Ask(_) => {}
             Message::Agreed(index, entries) if index <= self.0.applied + 1 => {
                 // Skip the entries that the copy has already applied.
-                let known = self.0.applied + 1 - index;
-                for entry in entries.iter().skip(known as usize) {
+                let already_applied = self.0.applied + 1 - index;
+                for entry in entries.iter().skip(already_applied as usize) {
                     self.apply(entry, host);
                 }
             }
@@ -553,7 +569,8 @@ where
                 let first = one_message(entries, host.setup);
                 host.send(from, Message::Agreed(index, first.to_vec()));
 
-                // A message after a gap makes the node ask for the rest.
+                // If they did not all fit, send an empty `Agreed` for the end of the log. The
+                // receiver sees a gap before it, and asks for the rest.
                 if first.len() < entries.len() {
                     let end = self.0.log.len() as u64 + 1;
                     host.send(from, Message::Agreed(end, Vec::new()));

@@ -3,7 +3,18 @@
 //! Every operation goes to the client's own node first, so a workload determines the nodes; the
 //! client then follows redirects. The rules in [`outcome`] determine the outcome.
 //!
-//! A *ticket* is a session with a serial number. It lets the servers recognise a repeated command.
+//! `StoreClient` has two sets of operations:
+//!
+//! - `read`, `write` and `cas` are those of a linearizable register.
+//! - `get` and `set` are for the workload `local-reads`. A `get` reads one node's own copy, which
+//!   may be stale. Both return a *position* with their value: the zxid of the latest write that the
+//!   response reflects.
+//!
+//! A read can safely be sent again. A write can only if it has a *ticket*: a session with a serial
+//! number, by which the servers recognise a repeated command.
+//!
+//! `retry` sends the requests of all clients. `object`, `suspects` and `transactions` have the
+//! clients of other kinds of system.
 
 mod connection;
 mod object;
@@ -40,8 +51,8 @@ pub struct StoreClient {
     requester: Requester,
     /// The open session, and the serial number of its latest command.
     session: Option<(u64, u64)>,
-    /// The latest position in a reply, if nodes report positions.
-    seen: u64,
+    /// The highest position in any response so far; 0 before the first.
+    latest_position: u64,
 }
 
 impl StoreClient {
@@ -54,7 +65,7 @@ impl StoreClient {
         StoreClient {
             requester: Requester::new(home, nodes, options),
             session: None,
-            seen: 0,
+            latest_position: 0,
         }
     }
 
@@ -66,60 +77,61 @@ impl StoreClient {
         let deadline = Instant::now() + self.requester.options.timeout;
         if invocation.f == GET {
             // The node must refuse if it is behind this client.
-            body.insert("seen".into(), self.seen.into());
+            body.insert("seen".into(), self.latest_position.into());
         }
-        // A read changes nothing, so it can be retried without a ticket.
+        // A read changes nothing. So it can be retried without a ticket, and it definitely fails if
+        // its response is lost.
         if matches!(invocation.f.as_str(), "read" | GET) {
-            let retries = self.requester.options.retry;
-            // `true` marks a read, which definitely fails if its response is lost.
-            let retry = self.requester.retry_state(true, retries);
+            let (is_read, may_repeat) = (true, self.requester.options.retry);
+            let retry = self.requester.retry_state(is_read, may_repeat);
             return match self.requester.send(retry, &body, deadline).await {
-                verdict if invocation.f == GET => self.with_position(verdict, value_in),
+                op_outcome if invocation.f == GET => self.with_position(op_outcome, value_in),
                 OpOutcome::Ok(reply) => {
                     value_in(&reply).map_or_else(Completion::Fail, Completion::Ok)
                 }
                 other => other.completion(|_| Value::Null),
             };
         }
+
         let ticket = match self.ticket(deadline).await {
             Ok(ticket) => ticket,
             // The operation itself was never sent.
             Err(why) => return Completion::Fail(format!("no session: {why}")),
         };
-        // `false` marks a change. It may be retried only if it has a ticket.
-        let mut retry = self.requester.retry_state(false, ticket.is_some());
+        let (is_read, may_repeat) = (false, ticket.is_some());
+        let mut retry = self.requester.retry_state(is_read, may_repeat);
         if let Some((session, serial)) = ticket {
             retry = retry.in_session();
             body.insert("session".into(), session.into());
             body.insert("serial".into(), serial.into());
         }
 
-        let verdict = self.requester.send(retry, &body, deadline).await;
-        if matches!(&verdict, OpOutcome::Info(_)) {
+        let op_outcome = self.requester.send(retry, &body, deadline).await;
+        if matches!(&op_outcome, OpOutcome::Info(_)) {
             // The session may have executed this command or not, or may have expired. So the client
             // opens a new one for its next command.
             self.session = None;
         }
         if invocation.f == SET {
-            return self.with_position(verdict, |_| Ok(invocation.value.clone()));
+            return self.with_position(op_outcome, |_| Ok(invocation.value.clone()));
         }
-        verdict.completion(|_| invocation.value.clone())
+        op_outcome.completion(|_| invocation.value.clone())
     }
 
-    /// Builds a completion that pairs the value with its position, and records that position as
-    /// seen.
+    /// Builds the completion of a `get` or a `set`, `[value, position]`, and updates
+    /// `latest_position`.
     fn with_position(
         &mut self,
-        verdict: OpOutcome<Body>,
+        op_outcome: OpOutcome<Body>,
         value: impl FnOnce(&Body) -> Result<Value, String>,
     ) -> Completion {
-        let OpOutcome::Ok(reply) = verdict else {
-            return verdict.completion(|_| Value::Null);
+        let OpOutcome::Ok(reply) = op_outcome else {
+            return op_outcome.completion(|_| Value::Null);
         };
         let Some(position) = reply.get("zxid").and_then(Json::as_i64) else {
             return Completion::Info("the response contains no position".to_owned());
         };
-        self.seen = self.seen.max(position.unsigned_abs());
+        self.latest_position = self.latest_position.max(position.unsigned_abs());
         match value(&reply) {
             Ok(value) => Completion::Ok(Value::List(vec![value, Value::Int(position)])),
             Err(why) => Completion::Fail(why),
@@ -145,7 +157,8 @@ impl StoreClient {
     async fn register(&mut self, deadline: Instant) -> Result<u64, String> {
         let body = one_field("type", "register");
         // An unused session is harmless, so this request is retried like a read.
-        let retry = self.requester.retry_state(true, true);
+        let (is_like_read, may_repeat) = (true, true);
+        let retry = self.requester.retry_state(is_like_read, may_repeat);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => {
                 let session = reply.get("session").and_then(Json::as_u64);
@@ -187,6 +200,7 @@ fn body_of(invocation: &Invocation) -> Result<Body, String> {
     Ok(body)
 }
 
+/// Returns the value in the response to a read. A response without one means that the key is empty.
 fn value_in(reply: &Body) -> Result<Value, String> {
     match reply.get("value").map(Json::as_i64) {
         Some(Some(value)) => Ok(Value::Int(value)),
@@ -195,7 +209,8 @@ fn value_in(reply: &Body) -> Result<Value, String> {
     }
 }
 
-/// Classifies a node's reply as a success, a refusal or a lost attempt.
+/// Classifies a node's reply as a success, a refusal or a lost attempt. `Requester` calls this
+/// after each attempt.
 fn parse_reply(request: &Body, reply: Body) -> Attempt<Body> {
     let text = |field: &str| reply.get(field).and_then(Json::as_str).unwrap_or_default();
     if text("type") != "error" {
@@ -204,8 +219,8 @@ fn parse_reply(request: &Body, reply: Body) -> Attempt<Body> {
     let Some(code) = reply.get("code").and_then(Json::as_u64).map(Code) else {
         return Attempt::Lost("the node returned an error without a code".to_owned());
     };
-    let reads = request.get("type").and_then(Json::as_str) == Some("read");
-    if reads && code == Code::KEY_DOES_NOT_EXIST {
+    let is_read = request.get("type").and_then(Json::as_str) == Some("read");
+    if is_read && code == Code::KEY_DOES_NOT_EXIST {
         // The result of the read is that there is no value.
         return Attempt::Done(Body::new());
     }

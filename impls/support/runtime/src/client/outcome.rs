@@ -1,5 +1,6 @@
-//! The rules for the outcome of an operation. They use no sockets or clocks, so that tests are
-//! simple.
+//! Decides, after each attempt of a built-in client, whether to try again, and which outcome the
+//! history records. A wrong `fail` would cause a false violation. `RetryState` applies these rules,
+//! and uses no sockets or clocks, so that tests are simple:
 //!
 //! - `fail` means that the operation never takes effect. This requires that the attempt was
 //!   certainly not accepted, and that no earlier one may have been.
@@ -79,7 +80,8 @@ impl<T> OpOutcome<T> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryState {
     read: bool,
-    /// True if the operation may be repeated after a loss: it is a read, or has a ticket.
+    /// True if the operation may be repeated after a loss. The caller may allow that only for a
+    /// read, or for an operation with a ticket.
     retry: bool,
     /// The number of redirects that the client may still follow without a pause.
     redirects_left: u32,
@@ -141,17 +143,18 @@ impl RetryState {
         let why = format!("{why} ({})", code.0);
         match code {
             Code::TEMPORARILY_UNAVAILABLE | Code::ABORT => self.not_accepted(why, leader),
-            // A session repeats its first response, so this refusal is final even after a lost
-            // attempt.
+            // The data caused the refusal, as when a cas does not match. A session repeats its
+            // first response, so this is final even after a lost attempt.
             code if code.is_about_the_object() && self.has_session => {
                 NextAttempt::End(OpOutcome::Refused(why))
             }
-            // Another attempt would also fail: a cas did not match, or the request is wrong.
+            // This attempt had no effect, and another would fail too: a cas did not match, or the
+            // request is wrong. `give_up` still returns `Info` if an earlier attempt was lost.
             code if code.is_definite() => {
                 self.last_error = why;
                 NextAttempt::End(match self.give_up() {
                     OpOutcome::Fail(why) if code.is_about_the_object() => OpOutcome::Refused(why),
-                    verdict => verdict,
+                    outcome => outcome,
                 })
             }
             // Once its session is gone, a ticket cannot reveal whether the command was executed.
@@ -229,8 +232,8 @@ mod tests {
             match course.after(attempt) {
                 NextAttempt::Ask(node) => steps.push(format!("ask n{node}")),
                 NextAttempt::AskAgain => steps.push("again".to_owned()),
-                NextAttempt::End(verdict) => {
-                    steps.push(word(&verdict));
+                NextAttempt::End(outcome) => {
+                    steps.push(word(&outcome));
                     return steps.join(", ");
                 }
             }
@@ -239,8 +242,8 @@ mod tests {
         steps.join(", ")
     }
 
-    fn word(verdict: &OpOutcome<i64>) -> String {
-        match verdict {
+    fn word(outcome: &OpOutcome<i64>) -> String {
+        match outcome {
             OpOutcome::Ok(value) => format!("ok {value}"),
             OpOutcome::Fail(_) => "fail".to_owned(),
             OpOutcome::Refused(_) => "refused".to_owned(),

@@ -71,8 +71,7 @@ impl TransactionsClient {
             let (Ok(outcome) | Err(outcome)) = self.send_in_steps(&txn, deadline).await;
             outcome
         } else {
-            // No retries (`false`), and no redirects (0).
-            let retry = RetryState::new(txn.is_read(), false, 0);
+            let retry = single_attempt(txn.is_read());
             let body = txn_body(&txn.micros);
             self.requester.send(retry, &body, deadline).await
         };
@@ -106,7 +105,7 @@ impl TransactionsClient {
             seen.extend(reply.get("seen").and_then(|all| all.get(0)).cloned());
         }
 
-        let retry = RetryState::new(txn.is_read(), false, 0);
+        let retry = single_attempt(txn.is_read());
         let commit = named(one_field("type", COMMIT));
         Ok(match self.requester.send(retry, &commit, deadline).await {
             OpOutcome::Ok(_) => OpOutcome::Ok(one_field("seen", seen)),
@@ -114,16 +113,22 @@ impl TransactionsClient {
         })
     }
 
-    /// Sends a step that precedes the commit. Like a read, such a step definitely fails if its
-    /// response is lost.
+    /// Sends a step that precedes the commit. If its response is lost, the client never commits. So
+    /// the transaction definitely fails, as a read does.
     async fn send_step(&mut self, body: Body, deadline: Instant) -> Result<Body, OpOutcome<Body>> {
-        // Count it as a read (`true`), without retries (`false`) or redirects (0).
-        let retry = RetryState::new(true, false, 0);
+        let counts_as_read = true;
+        let retry = single_attempt(counts_as_read);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => Ok(reply),
             other => Err(other),
         }
     }
+}
+
+/// Returns the rules for a request that is neither repeated nor redirected.
+fn single_attempt(is_read: bool) -> RetryState {
+    let (may_retry, redirects_max) = (false, 0);
+    RetryState::new(is_read, may_retry, redirects_max)
 }
 
 fn txn_body(micros: &[Value]) -> Body {
@@ -196,7 +201,8 @@ impl TxnRequest {
         self.micros.iter().all(is_read)
     }
 
-    /// Returns the value to record for a reply; `None` if the reply does not fit the operation.
+    /// Returns the value to record for a reply; `None` if the reply does not fit the operation. The
+    /// reply's field `seen` has one result for each micro-operation.
     fn result(&self, reply: &Body) -> Option<Value> {
         let seen = reply.get("seen")?.as_array()?;
         if seen.len() != self.micros.len() {

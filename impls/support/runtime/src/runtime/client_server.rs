@@ -2,7 +2,16 @@
 //!
 //! Requests of one connection may be answered in any order, with the request's number in
 //! `in_reply_to`. A client that closes only its own direction still gets every answer.
-//! [`crate::service`] defines the format. `init`, `status` and `crash_at` are answered here.
+//! [`crate::service`] defines the format.
+//!
+//! ```text
+//! {"src":"c1","dest":"n1","body":{"type":"status","msg_id":7}}
+//! {"src":"n1","dest":"c1","body":{"type":"status_ok","in_reply_to":7,…}}
+//! ```
+//!
+//! This file answers `init` and malformed requests at once. Every other request becomes a
+//! `ClientCall`, and goes to the node's event loop with a `ReplyTo` for its response. The runtime
+//! answers `status` and `crash_at` there by itself, and gives the rest to the state machine.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -26,6 +35,7 @@ use super::outbox::{Outbox, WhenFull};
 use crate::service::{Body, Code, Refusal, one_field};
 use crate::untyped::{BoxValue, MachineType, ServiceType};
 
+/// The most bytes in a request.
 const LINE_MAX: u64 = 1 << 20;
 
 /// The destination of a response: the connection, and the request that it answers.
@@ -33,6 +43,7 @@ const LINE_MAX: u64 = 1 << 20;
 pub(super) struct ReplyTo {
     pub(super) outbox: Arc<Outbox>,
     node: NodeId,
+    /// The request's `src` and `msg_id`, if it has them.
     client: Option<String>,
     msg_id: Option<Json>,
     /// The type of the request's body.
@@ -59,8 +70,8 @@ impl ReplyTo {
             Err(refusal) => refusal.into_body(),
         };
         body.extend(fields);
-        if let Some(message) = self.msg_id {
-            body.insert("in_reply_to".into(), message);
+        if let Some(id) = self.msg_id {
+            body.insert("in_reply_to".into(), id);
         }
         let mut envelope = one_field("body", body);
         envelope.insert("src".into(), self.node.to_string().into());
@@ -110,8 +121,11 @@ pub(super) fn status_body(view: &View, repairs: bool, incarnation: u64) -> Body 
 #[derive(Clone)]
 pub(super) struct ClientServer {
     pub(super) node: NodeId,
+    /// The protocol's `Service`, which parses the requests for its state machine.
     pub(super) served: &'static ServiceType,
+    /// The queue of the node's event loop.
     pub(super) events: mpsc::Sender<HostEvent>,
+    /// True if the node was started with `--crashable`, and so accepts `crash_at`.
     pub(super) crashable: bool,
 }
 
@@ -160,7 +174,7 @@ async fn read_requests(
                 _ => Ok(()),
             };
         }
-        let mut origin = ReplyTo {
+        let mut reply_to = ReplyTo {
             outbox: outbox.clone(),
             node: server.node,
             client: None,
@@ -168,15 +182,18 @@ async fn read_requests(
             kind: String::new(),
             _unanswered: unanswered.clone(),
         };
-        match parse_call(server, &line, &mut origin) {
+        match parse_call(server, &line, &mut reply_to) {
             Ok(Some(call)) => {
-                let event = HostEvent::Client { origin, call };
+                let event = HostEvent::Client {
+                    origin: reply_to,
+                    call,
+                };
                 if server.events.send(event).await.is_err() {
                     return Ok(());
                 }
             }
-            Ok(None) => origin.reply(Ok(Body::new())),
-            Err(refusal) => origin.reply(Err(refusal)),
+            Ok(None) => reply_to.reply(Ok(Body::new())),
+            Err(refusal) => reply_to.reply(Err(refusal)),
         }
     }
 }
@@ -188,23 +205,23 @@ struct RequestEnvelope {
     body: Body,
 }
 
-/// Parses a line, and adds the destination of its answer to `origin`. Returns `None` for `init`,
+/// Parses a line, and adds the destination of its answer to `reply_to`. Returns `None` for `init`,
 /// which needs no work.
 fn parse_call(
     server: &ClientServer,
     line: &[u8],
-    origin: &mut ReplyTo,
+    reply_to: &mut ReplyTo,
 ) -> Result<Option<ClientCall>, Refusal> {
     let RequestEnvelope { src, dest, body } = serde_json::from_slice(line).map_err(|error| {
         let why = format!("expected a line of JSON with a `body`: {error}");
         Refusal::new(Code::MALFORMED_REQUEST, why)
     })?;
-    origin.client = src;
-    origin.msg_id = body.get("msg_id").cloned();
+    reply_to.client = src;
+    reply_to.msg_id = body.get("msg_id").cloned();
     let Some(Json::String(kind)) = body.get("type") else {
         return Err(Refusal::malformed("a name", "type"));
     };
-    origin.kind.clone_from(kind);
+    reply_to.kind.clone_from(kind);
     if let Some(dest) = dest.filter(|dest| *dest != server.node.to_string()) {
         let why = format!("this is {}, not {dest}", server.node);
         return Err(Refusal::new(Code::NODE_NOT_FOUND, why));
@@ -240,7 +257,7 @@ fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
 
 /// Parses the place where the node should crash. `after` names an output, such as `send` or
 /// `persist`. `of`, if given, names the kind of message or record. `ordinal` counts such outputs
-/// from this request on. Returns `None` without `after`.
+/// from this request on. Returns `None` without `after`, which removes an earlier crash point.
 fn crash_point(machine: &MachineType, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
     let Some(after) = body.get("after") else {
         return Ok(None);

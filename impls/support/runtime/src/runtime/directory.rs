@@ -1,10 +1,17 @@
 //! The peers of a running node, with their addresses and queues. If the members can change, peers
 //! may be added later.
 //!
-//! The log holds the address of each added node; that list is the *roster*. But a node whose log is
-//! behind must be able to answer a leader that was added meanwhile, or whose address comes from an
-//! entry that will be truncated. So a *greeting*, which opens a connection, also gives its sender's
-//! address. That address is neither stored nor passed on.
+//! A peer's address has three possible sources, which `addresses` combines:
+//!
+//! 1. The command line. That overrides the others.
+//! 2. The peer's *greeting*, the message that opens its connection. That address is neither stored
+//!    nor passed on.
+//! 3. The *roster*: the members according to the replicated log, with the address of each added
+//!    node. The first members, the *founders*, are known from the command line.
+//!
+//! The second source is needed because a node's log may be behind or wrong. The node must be able
+//! to answer a leader that was added meanwhile. And it must reach a leader for which it has only an
+//! old address, from an entry that will be truncated.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,6 +30,7 @@ use crate::service::{Body, Code, Refusal};
 
 #[derive(Clone)]
 pub(super) struct PeerQueues {
+    /// The messages that wait to be sent to the peer.
     pub(super) outbox: Arc<Outbox>,
     /// The queue for the peer's incoming connections, each of which offers a new *session*: an
     /// ordered connection whose start and end the state machine learns of. `None` for protocols
@@ -32,7 +40,7 @@ pub(super) struct PeerQueues {
 
 /// A node's knowledge of the members, in a cluster whose members can change.
 pub(super) struct KnownMembers {
-    /// The content of the data folder's file `members`, which names the cluster's first members.
+    /// The content of the data folder's file `members`, which names the founders.
     stored: Members,
     /// The members according to the log, with the addresses of added nodes.
     roster: Option<Roster>,
@@ -62,6 +70,7 @@ pub(super) struct Directory {
     /// `None` if the members never change.
     known: Option<Mutex<KnownMembers>>,
     queues: Mutex<BTreeMap<NodeId, PeerQueues>>,
+    /// Wakes the tasks that connect to peers, if another attempt may succeed.
     news: watch::Sender<()>,
 }
 
@@ -127,14 +136,16 @@ impl Directory {
         self.queues.lock().insert(peer, queues);
     }
 
-    /// Records the address in a peer's greeting, or returns the reason to refuse the peer.
+    /// Records the address in a peer's greeting, or returns the reason to refuse the peer. `theirs`
+    /// are the members that the greeting announces.
     pub(super) fn note_greeting(&self, peer: NodeId, theirs: &Members) -> Result<(), String> {
         let Some(known) = &self.known else {
             return Ok(());
         };
         let mut known = known.lock();
-        let refusal = known.members().refusal_of_peer(self.own, theirs);
-        refusal.map_or(Ok(()), Err)?;
+        if let Some(reason) = known.members().refusal_of_peer(self.own, theirs) {
+            return Err(reason);
+        }
 
         if let Some(address) = theirs.address_of(peer) {
             known.return_addresses.insert(peer, address);
@@ -165,10 +176,12 @@ impl Directory {
         true
     }
 
-    /// Completes a request to add a node with facts that only the command line and the data folder
-    /// have. One is the node's address, if the log needs it. The other is the *founders*, the first
-    /// members of the cluster. Release 0.6.0 did not write them to the log, so a node that joined
-    /// under it cannot find them there.
+    /// Completes an operator's request to add a node, before the state machine gets it. Adds two
+    /// fields to its `body`, from the command line and the data folder:
+    ///
+    /// - `address`, if the log needs it, and the command line has it.
+    /// - `founders`. Release 0.6.0 did not write them to the log, so a node that joined under that
+    ///   release cannot find them there.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         let text = body.get("address").and_then(Json::as_str);
         let address = text.and_then(|text| text.parse().ok());
@@ -186,7 +199,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Checks that this node would have an address for the node that is to be added.
+    /// Checks that this node would have an address for the node that is to be added. `address` is
+    /// the one in the request. It must not contradict the command line.
     fn check_address(&self, node: NodeId, address: Option<SocketAddr>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::new(Code::MALFORMED_REQUEST, why);
         let Some(address) = address else {

@@ -13,6 +13,9 @@
 //! who is added, and at which address. It writes the addresses and the founders into its log, as a
 //! [`Roster`]. The runtime reads them from there, and does not copy them to its own file. A node
 //! that waits to join refuses a cluster that has not added it.
+//!
+//! So there are two checks: `Members::open` checks the command line at each start, and
+//! `Members::refusal_of_peer` checks each peer that connects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -32,6 +35,13 @@ pub(crate) struct Claimed {
     pub founders: BTreeSet<NodeId>,
     /// True if the members can change.
     pub can_change: bool,
+}
+
+impl Claimed {
+    /// Returns whether the command line has `--join`.
+    fn wants_to_join(&self) -> bool {
+        self.founders.is_empty()
+    }
 }
 
 /// The content of the file [`MEMBERS`]. If the members can change, a node also sends it to each
@@ -55,8 +65,11 @@ pub(super) struct Members {
     pub founders: BTreeSet<NodeId>,
     /// The identity of the cluster; empty if it is unknown.
     origin: BTreeSet<NodeId>,
-    /// The addresses of added nodes, each with a rank that only release 0.6.0 reads. Only that
-    /// release has stored any in the file; `with_roster` fills them in from the log.
+    // The addresses of added nodes. `with_roster` fills them in from the log, in a copy that is not
+    // stored. So they are in the file only if release 0.6.0 wrote it.
+    //
+    // The number is a rank that release 0.6.0 expects to find. This release sets it to 0, and never
+    // reads it.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
 
@@ -79,25 +92,30 @@ impl Members {
         Ok(members)
     }
 
-    /// Decides the members: the stored ones, or the claimed ones if none are stored. `is_empty` is
-    /// true if the node's journal has no data.
+    /// Decides between the stored members and the command line, or refuses to start. The first case
+    /// that applies wins:
+    ///
+    /// 1. Nothing is stored: take the command line. But a node with data cannot join.
+    /// 2. The node once started with `--join`: keep the stored members.
+    /// 3. The node has no data yet: the command line may replace them.
+    /// 4. Otherwise keep them, and refuse a command line that conflicts with them.
     fn settle(
         stored: Option<Members>,
         claimed: &Claimed,
-        is_empty: bool,
+        has_no_data: bool,
         roster: Option<&Roster>,
     ) -> Result<Self, String> {
         let mut from_command_line = Members {
             founders: claimed.founders.clone(),
             ..Members::default()
         };
-        // Only the command line of a node without data is known to name the cluster's true
-        // founders.
-        if is_empty {
+        // A node with data may have begun with another command line, under release 0.5.0. So only
+        // the command line of a node without data is known to name the cluster's true founders.
+        if has_no_data {
             from_command_line.origin = claimed.founders.clone();
         }
         let Some(stored) = stored else {
-            if claimed.founders.is_empty() && !is_empty {
+            if claimed.wants_to_join() && !has_no_data {
                 return Err("it has data of its own, and cannot join; use an empty folder".into());
             }
             return Ok(from_command_line);
@@ -109,15 +127,15 @@ impl Members {
             return Ok(stored);
         }
         // A mistyped first command line can be corrected as long as there is no data.
-        if is_empty && stored.founders != claimed.founders {
+        if has_no_data && stored.founders != claimed.founders {
             return Ok(from_command_line);
         }
-        let refusal = stored.with_roster(roster).refusal(claimed);
+        let refusal = stored.with_roster(roster).refusal_of_command_line(claimed);
         refusal.map_or(Ok(stored), Err)
     }
 
     /// Returns the reason to refuse a command line that conflicts with these members.
-    fn refusal(&self, claimed: &Claimed) -> Option<String> {
+    fn refusal_of_command_line(&self, claimed: &Claimed) -> Option<String> {
         let founders = names(&self.founders);
         if !claimed.can_change {
             let now = names(&claimed.founders);
@@ -128,13 +146,14 @@ impl Members {
                 )
             });
         }
-        if claimed.founders.is_empty() {
+        if claimed.wants_to_join() {
             return Some(format!(
                 "it has founded a cluster of {founders}; leave out --join, or delete its folder if that \
                  was a mistake"
             ));
         }
 
+        // `--peer` may leave out members, or name added ones. It must not name any other node.
         let stranger = claimed.founders.iter().find(|node| !self.has(**node))?;
         Some(format!(
             "its cluster was founded by {founders}, and --peer cannot add {stranger} to it. Leave \

@@ -17,9 +17,14 @@
 //! This task never waits for a peer or a client: a full queue drops an output. It waits for the disk
 //! only if far too much is pending (`backlog.rs`).
 //!
-//! The loop also has hooks for the harness. It records all inputs and outputs in a *trace*, for a
-//! later check. And the harness can set a *crash point*, such as "after the third persist with a
-//! vote", at which the node ends itself. `dispatch.rs` counts the outputs towards that point.
+//! The loop also has three hooks for the harness:
+//!
+//! - The node records all inputs and outputs in a *trace*, for a later check.
+//! - The harness can set a *crash point*, such as "after the third persist with a vote".
+//!   `dispatch.rs` counts frames and outputs towards that point, and sets `crashing` when it is
+//!   reached. The next turn of the loop then ends the process.
+//! - The harness can *script* the node: it supplies all inputs, and collects the outputs
+//!   (`scripted.rs`).
 
 mod backlog;
 mod choice_source;
@@ -65,12 +70,14 @@ const INPUTS_MAX: usize = 256;
 /// would cost a busy node 5 % of its throughput.
 const LEADER_POLL: Duration = Duration::from_millis(1);
 
-/// A request for the node's status, which is answered once all earlier outputs have left.
+/// A request for the node's status. The status is taken when the request arrives, and is sent once
+/// all earlier outputs have left.
 struct StatusRequest {
     /// The end of the gate's queue when the request arrived.
     after: GateMark,
     origin: ReplyTo,
     view: View,
+    /// The time at which the node became leader, if it leads.
     led_since: Option<Instant>,
     /// True if the node is repairing its data, so that further damage could lose some.
     is_repairing: bool,
@@ -85,6 +92,7 @@ pub(super) struct Recovered {
     pub memory: Box<dyn DynDurable>,
     /// The options with which the node was started, as a trace records them.
     pub role: NodeConfig,
+    /// The state machine's own configuration.
     pub config: DynConfig,
     /// The answers to the state machine's free choices (such as a vote) during its start. They are
     /// given if a harness supplies all inputs of the node (`scripted.rs`), and are random
@@ -101,13 +109,15 @@ pub(super) struct MachineHost {
     incarnation: u64,
     machine: Box<dyn DynMachine>,
     gate: OutputGate<BoxValue, Outgoing>,
+    /// Measures the persists that wait for a frame.
     backlog: Backlog,
     timers: TimerQueue<Box<dyn DynTimer>>,
     clock: NodeClock,
     writer: JournalWriter,
     peers: PeerLinks,
-    /// The reliable links; `None` unless the state machine assumes them.
+    /// Acknowledges and resends messages. `None` unless the state machine assumes reliable links.
     reliable: Option<ReliableLinks>,
+    /// Answers the state machine's nondeterministic choices.
     choices: ChoiceSource,
     /// For a protocol with ordered connections (*sessions*), the number of the session with each
     /// peer that was last reported to the state machine as up.
@@ -116,6 +126,7 @@ pub(super) struct MachineHost {
     to_self: VecDeque<BoxValue>,
     /// The reply destinations of the requests that are not answered yet.
     waiting: HashMap<RequestId, ReplyTo>,
+    /// The number of the next request, from which its id is made.
     request_next: u64,
     status_queue: VecDeque<StatusRequest>,
     /// Writes the trace, if the node has one.
@@ -124,7 +135,7 @@ pub(super) struct MachineHost {
     claims: ClaimLog,
     /// The seeded bug of the runtime itself, if any.
     mutant: Option<Mutant>,
-    /// The epoch that the machine leads, and the time when it began.
+    /// The epoch (a term or ballot) that the machine leads, and the time when it began.
     leads: Option<(u64, Instant)>,
     /// The time of the last check of leadership.
     last_poll: Instant,
@@ -223,6 +234,7 @@ impl MachineHost {
                 self.frame_matches_crash = self.matches_crash(&frame);
                 let must_crash = self.count_frame(CrashAfter::PersistAsked);
                 if must_crash {
+                    // The node crashes at the top of the loop, without writing the frame.
                     continue;
                 }
                 self.claims.on_write(&frame);
@@ -288,8 +300,8 @@ impl MachineHost {
                 let up = session.is_some();
                 self.step(DynInput::Link { peer, up });
             }
-            // The peer knows this node with another folder. So this node has forgotten its votes,
-            // and must exit.
+            // Each data folder has an id, and the peer remembers another id for this node. So the
+            // node has lost its data, including its votes, and must exit.
             HostEvent::FolderLost { peer } => {
                 let can_be_replaced = self.peers.can_add_nodes();
                 return Err(lost_folder_error(self.node, peer, can_be_replaced));
@@ -317,7 +329,7 @@ impl MachineHost {
     fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
         match call {
             ClientCall::Request(request) => self.on_request(origin, request),
-            ClientCall::Add { node, body } => match self.addition(node, body) {
+            ClientCall::Add { node, body } => match self.request_to_add(node, body) {
                 Ok(request) => self.on_request(origin, request),
                 Err(refusal) => origin.reply(Err(refusal)),
             },
@@ -344,6 +356,8 @@ impl MachineHost {
             let why = "too much is waiting for the disk";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
+        // A node with an empty folder may have lost its data, and would answer from an empty store.
+        // Only a peer can tell, by the folder's id.
         if self.peers.must_refuse_clients() {
             let why = "this node began with an empty folder, and has not heard from a peer yet";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
@@ -357,52 +371,55 @@ impl MachineHost {
 
     /// Builds the request to add a node. Refuses it if the address is missing or contradicts the
     /// command line, which the state machine does not know.
-    fn addition(&self, node: NodeId, mut body: Body) -> Result<BoxValue, Refusal> {
+    fn request_to_add(&self, node: NodeId, mut body: Body) -> Result<BoxValue, Refusal> {
         let View { leads, members, .. } = self.machine.view();
-        let is_new = members.is_some_and(|members| {
+        let can_be_added = members.is_some_and(|members| {
             let is_member = members.voters.contains(&node) || members.learners.contains(&node);
             !is_member && !members.is_changing
         });
 
-        // In any other case, the state machine refuses the request itself, with a better reason.
-        if leads && is_new {
+        // Look at the address only if the state machine could accept the request. Otherwise it
+        // refuses the request itself, with a better reason, such as that it does not lead.
+        if leads && can_be_added {
             self.peers.complete_addition(node, &mut body)?;
         }
         (self.service.request)("reconfigure", &body)
     }
 
+    /// Gives the state machine one input, takes its outputs, and logs a change of its leadership.
     fn step(&mut self, input: DynInput) {
-        // If such an input makes a leader step down, the cause is that its peers were silent.
-        let is_silence = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
+        let is_timer_or_link = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
         let (clock, recorder) = (self.clock.read(), &self.recorder);
         (self.choices).answer(|choices| self.machine.step(clock, input, recorder, choices));
         self.take_outputs();
-        // After a timer or a link event, check at once, so that the log can name the cause of a
-        // step-down.
+
+        // A leader that steps down at a timer or a link event has lost touch with its peers. Check
+        // at once after such an input, so that the log can name that cause. Only a protocol with
+        // epochs has a function that describes them.
         if let Some(describe_epoch) = self.service.epoch
-            && (is_silence || self.last_poll.elapsed() >= LEADER_POLL)
+            && (is_timer_or_link || self.last_poll.elapsed() >= LEADER_POLL)
         {
             self.last_poll = Instant::now();
-            self.log_leadership(describe_epoch, is_silence);
+            self.log_leadership(describe_epoch, is_timer_or_link);
         }
     }
 
     /// Logs when the machine begins to lead, and when it steps down. If a timer or a broken link is
     /// the cause, it could not reach a quorum.
-    fn log_leadership(&mut self, describe_epoch: fn(u64) -> String, is_silence: bool) {
+    fn log_leadership(&mut self, describe_epoch: fn(u64) -> String, is_timer_or_link: bool) {
         let View {
             epoch,
             leads,
             members,
             ..
         } = self.machine.view();
-        let led = self.leads.map(|(led, _)| led);
-        if led == leads.then_some(epoch) {
+        let epoch_led_before = self.leads.map(|(led, _)| led);
+        if epoch_led_before == leads.then_some(epoch) {
             return;
         }
         self.leads = leads.then(|| (epoch, Instant::now()));
         let is_removed = members.is_some_and(|members| !members.voters.contains(&self.node));
-        match led {
+        match epoch_led_before {
             _ if leads => {
                 tracing::info!(target: "claim", "became leader of {}", describe_epoch(epoch))
             }
@@ -410,13 +427,14 @@ impl MachineHost {
                 tracing::info!("stepped down: {} began", describe_epoch(epoch))
             }
             _ if is_removed => tracing::info!("stepped down: it was removed from the cluster"),
-            _ if is_silence => tracing::info!("stepped down: cannot reach a quorum"),
+            _ if is_timer_or_link => tracing::info!("stepped down: cannot reach a quorum"),
             _ => tracing::info!("stepped down"),
         }
     }
 
     /// Performs the machine's timer outputs at once, and passes the others to the gate.
     fn take_outputs(&mut self) {
+        // The `gate` of an output says whether it must wait for earlier persists.
         for output in self.machine.take() {
             match output {
                 DynOutput::Persist(records) => {

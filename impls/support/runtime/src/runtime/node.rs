@@ -76,7 +76,8 @@ impl Setup {
     ) -> Result<(NodeConfig, DynConfig, LinkSettings), NodeError> {
         let founding = match self {
             Setup::Fixed(config) => {
-                let links = LinkSettings::new(options, None, None);
+                let (known_members, known_folders) = (None, None);
+                let links = LinkSettings::new(options, known_members, known_folders);
                 return Ok((options.node_config(), config, links));
             }
             Setup::Founded(founding) => founding,
@@ -91,20 +92,25 @@ impl Setup {
         // Store the settings, or fail if the folder's data was written with other ones.
         founding.settings.settle(journal, node)?;
         let has_peers = !options.peers.is_empty();
+        // Nodes remember the ids of each other's data folders, to notice one that was lost.
         let folders = KnownFolders::open(journal, has_peers, founding.guard, founding.settings)?;
-        let known = founding
+        // The links need to follow the members only if those can change.
+        let known_members = founding
             .claimed
             .can_change
             .then(|| KnownMembers::new(members, roster));
         Ok((
             node_config,
             config,
-            LinkSettings::new(options, known, Some(folders)),
+            LinkSettings::new(options, known_members, Some(folders)),
         ))
     }
 }
 
+/// A node that has recovered and listens. Its state machine gets inputs once `run` or `follow` is
+/// called.
 pub(super) struct ServerNode {
+    /// The node's addresses, and the outcome of its recovery.
     pub(super) ready: ReadyNode,
     /// The task that owns the state machine and feeds it inputs.
     host: MachineHost,
@@ -118,7 +124,8 @@ pub(super) struct ServerNode {
 }
 
 impl ServerNode {
-    /// Starts a node. `script` has the first input of a scripted node.
+    /// Starts a node of the protocol that `service` describes. Only a scripted node has a `script`:
+    /// its first input, with the time and the random choices for its start.
     pub(super) async fn start(
         options: Options,
         service: &'static ServiceType,
@@ -126,6 +133,7 @@ impl ServerNode {
         script: Option<&ScriptedOrder>,
     ) -> Result<ServerNode, NodeError> {
         check_options(&options)?;
+        // `machine` describes the type of the state machine, and has its functions without types.
         let (node, machine) = (options.node, service.kind);
 
         // Listen before the recovery, so that a busy address leaves the data unchanged.
@@ -212,9 +220,10 @@ impl ServerNode {
         }
     }
 
+    /// Runs the node on inputs from peers, clients and timers, until `stop` completes or it fails.
     pub(super) async fn run(self, stop: impl Future<Output = ()>) -> Result<(), NodeError> {
-        // Each caller has another type for `stop`. The notification keeps it out of the host's
-        // large loop, which is compiled once.
+        // Each caller has another type for `stop`. If the host's large loop took it, that loop
+        // would be compiled for each of them. So pass the signal on through a `Notify`.
         let stopping = Notify::new();
         let mut running = pin!(self.host.run(self.inbox, &stopping));
         let ended = tokio::select! {

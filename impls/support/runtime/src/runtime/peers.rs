@@ -13,6 +13,13 @@
 //! two connections into a *session*, which delivers in order, and whose start and end the state
 //! machine learns of.
 //!
+//! | part of this file | role |
+//! |---|---|
+//! | `PeerLinks` | the handle through which the node's main loop, the *host*, sends messages |
+//! | `PeerHub` | the state that the tasks of all links share |
+//! | `dial_forever`, `OutLink` | the sending side: a task for each peer, and its connection |
+//! | `serve_peer`, `InLink` | the receiving side: a task for each incoming connection, which passes messages to the host |
+//!
 //! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
 //! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
 //!
@@ -75,6 +82,8 @@ pub(super) struct LinkSettings {
     /// The cluster's members; `None` if they never change.
     members: Option<KnownMembers>,
     folders: Option<KnownFolders>,
+    /// The time without any sign of life after which a connection, or an attempt at one, is given
+    /// up.
     silence_max: Duration,
 }
 
@@ -97,7 +106,9 @@ impl LinkSettings {
 /// The state that all link tasks of a node share.
 pub(super) struct PeerHub {
     pub(super) identity: PeerIdentity,
+    /// The host's inbox.
     pub(super) events: mpsc::Sender<HostEvent>,
+    /// Decodes the protocol's messages.
     machine: &'static MachineType,
     /// The kind of links that the protocol assumes.
     links: Links,
@@ -106,7 +117,8 @@ pub(super) struct PeerHub {
     silence_max: Duration,
     /// The highest incarnation of each peer: the number of times that the peer has started.
     incarnations: PeerIncarnations,
-    /// The known data folders; `None` if the library's caller is responsible for the members.
+    /// The id of each node's data folder, which shows if a node returns without its data. `None` if
+    /// the library's caller is responsible for the members.
     folders: Option<Mutex<KnownFolders>>,
     /// The reason for which each peer was last refused. A peer keeps retrying, but each reason is
     /// logged only once.
@@ -209,10 +221,13 @@ impl PeerLinks {
         }
     }
 
-    /// Prepares an operator's request to add a node, before the state machine gets it. Checks that
-    /// there could be a link to that node. Also fills in what only the runtime knows, and the
-    /// protocol's log must pass on to the other nodes: the node's address, if the log needs one,
-    /// and the cluster's first members, by which nodes recognise their cluster.
+    /// Prepares an operator's request to add a node, before the state machine gets it.
+    ///
+    /// Checks that there could be a link to that node. Also adds two facts to the request that only
+    /// the runtime knows, so that the protocol's log passes them on to the other nodes:
+    ///
+    /// - The node's address, if the log needs one.
+    /// - The cluster's first members, by which nodes recognise their cluster.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         self.hub.directory.complete_addition(node, body)
     }
@@ -266,8 +281,10 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     // If the members can change, the directory signals when the addresses change, or when a peer
     // has shown that it is up.
     let mut news = hub.directory.news();
-    let (mut failures, mut refusal) = (0, None);
-    let mut has_logged_silence = false;
+    // The number of failed attempts selects the address to try, if the peer has several.
+    let mut failures = 0;
+    let mut logged_refusal = None;
+    let mut has_logged_unreachable = false;
     loop {
         news.mark_unchanged();
         let addresses = hub.directory.addresses().remove(&peer).unwrap_or_default();
@@ -277,15 +294,15 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
             dialled = dial_one_of(&hub, peer, &addresses, failures) => dialled,
             () = await_other_addresses(&hub, peer, &addresses) => {
                 failures = 0;
-                has_logged_silence = false;
+                has_logged_unreachable = false;
                 continue;
             }
         };
 
         match dialled {
             Ok(mut link) => {
-                refusal = None;
-                has_logged_silence = false;
+                logged_refusal = None;
+                has_logged_unreachable = false;
                 tracing::info!(%peer, "link up");
                 let why = link.send_all(&outbox).await;
                 tracing::info!(%peer, %why, "link lost");
@@ -296,16 +313,16 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
 
                 // Log the first failure, because a mistyped address shows nowhere else.
                 if let DialError::Io(why) = &error
-                    && !has_logged_silence
+                    && !has_logged_unreachable
                 {
-                    has_logged_silence = true;
+                    has_logged_unreachable = true;
                     tracing::info!(%peer, ?addresses, %why, "peer not reached");
                 }
 
                 // Wait before the next attempt, unless the directory has news.
                 tokio::select! {
                     biased;
-                    () = error.back_off(peer, &mut refusal) => {}
+                    () = error.back_off(peer, &mut logged_refusal) => {}
                     _ = news.changed() => {}
                 }
             }
@@ -371,6 +388,7 @@ pub(super) async fn broken(reader: &mut OwnedReadHalf) -> io::Error {
     }
 }
 
+/// The reason why `dial` failed. Each text names the step that failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
     #[error("reach the peer")]
@@ -427,6 +445,7 @@ pub(super) async fn dial(
     }
 }
 
+/// Makes a connection send without delay, and fail after `silence_max` without an acknowledgement.
 fn configure(stream: &TcpStream, silence_max: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
@@ -476,14 +495,15 @@ impl InLink {
     }
 }
 
+/// Serves one incoming connection until it ends.
 async fn serve_peer(hub: Arc<PeerHub>, stream: TcpStream) {
-    if let Err(error) = handshake(&hub, stream).await {
+    if let Err(error) = admit_and_receive(&hub, stream).await {
         tracing::debug!(%error, "a connection to the peer port failed");
     }
 }
 
 /// Checks the greeting of an incoming connection, and then receives its messages.
-async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameError> {
+async fn admit_and_receive(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameError> {
     configure(&stream, hub.silence_max)?;
     let (reader, writer) = stream.into_split();
     let mut incoming = InLink {
@@ -540,7 +560,9 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch
         members,
         folder,
     } = greeting;
-    hub.identity.refusal(hello).map_or(Ok(()), Err)?;
+    if let Some(why) = hub.identity.refusal(hello) {
+        return Err(why.into());
+    }
 
     // A node that was added while this one was down brings its own address.
     let (from, own) = (hello.from, hub.identity.node);

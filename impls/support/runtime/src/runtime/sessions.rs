@@ -1,7 +1,9 @@
-//! Sessions between two nodes, for machines with `Channel::Fifo`.
+//! Sessions between two nodes, for state machines with `Channel::Fifo`. Such a protocol assumes
+//! that messages arrive in order and without gaps while a link is up, and that it learns when the
+//! link goes down. This file gives real processes those guarantees.
 //!
 //! A session is a pair of connections, one for each direction, which begin and end together. The
-//! node with the lower number begins it:
+//! node with the lower id begins it:
 //!
 //! ```text
 //!   lower                                       higher
@@ -18,6 +20,10 @@
 //! session arrives after either end has given it up. Nothing is resent in a later session, so the
 //! lost messages are always a suffix. One end may see a session that the other never saw, but then
 //! none of its messages arrive.
+//!
+//! A session has two identifiers. The lower end gives it a `SessionName`, which both ends use in
+//! their hellos. Each end also counts its own attempts, and uses that `local_number` for its outbox
+//! and its state machine.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -33,7 +39,8 @@ use super::outbox::Outbox;
 use super::peers::{DialError, InLink, OutLink, PeerHub, REDIAL, broken, dial};
 use super::wire::{HelloReply, PeerHello, SessionName};
 
-/// A peer's connection that was checked, but not yet welcomed.
+/// A connection from a peer, whose hello has been checked. The peer is waiting for a welcome or a
+/// refusal.
 pub(super) struct SessionOffer {
     pub(super) hello: PeerHello,
     pub(super) incoming: InLink,
@@ -53,44 +60,50 @@ pub(super) async fn keep_sessions(
         address,
         outbox,
         offers,
-        next: None,
+        next_offer: None,
     };
-    let mut refusal = None;
-    for number in 1..u64::MAX {
+    // The peer's last refusal, so that the same one is not logged again and again.
+    let mut logged_refusal = None;
+    for local_number in 1..u64::MAX {
         let ended = match manager.hub.identity.node < peer {
-            true => manager.begin(number).await,
-            false => manager.join(number).await,
+            true => manager.begin(local_number).await,
+            false => manager.join(local_number).await,
         };
         match ended {
-            Ok(()) => refusal = None,
-            Err(error) => error.back_off(peer, &mut refusal).await,
+            Ok(()) => logged_refusal = None,
+            Err(error) => error.back_off(peer, &mut logged_refusal).await,
         }
     }
 }
 
+/// This node's end of its sessions with one peer.
 struct SessionManager {
+    /// The state that all connections of this node share, such as its id and its queue of events.
     hub: Arc<PeerHub>,
     peer: NodeId,
     address: SocketAddr,
+    /// The messages that the state machine has sent to the peer.
     outbox: Arc<Outbox>,
+    /// The peer's new connections, as they arrive.
     offers: mpsc::Receiver<SessionOffer>,
-    /// The offer that ended the previous session.
-    next: Option<SessionOffer>,
+    /// The offer that ended the previous session, and with which `join` begins the next.
+    next_offer: Option<SessionOffer>,
 }
 
 impl SessionManager {
     /// Begins a session as the lower end: connects, and waits for the peer to connect back. Returns
     /// after the session.
-    async fn begin(&mut self, number: u64) -> Result<(), DialError> {
+    async fn begin(&mut self, local_number: u64) -> Result<(), DialError> {
+        // The numbers begin again after a restart, so the name includes the node's incarnation.
         let name = SessionName {
             incarnation: self.hub.identity.incarnation,
-            number,
+            number: local_number,
         };
-        let mut link = dial(&self.hub, self.peer, self.address, Some(name)).await?;
+        let mut outgoing = dial(&self.hub, self.peer, self.address, Some(name)).await?;
         let mut incoming = loop {
             let offer = tokio::select! {
                 offer = self.offers.recv() => offer,
-                error = broken(&mut link.reader) => return Err(error.into()),
+                error = broken(&mut outgoing.reader) => return Err(error.into()),
             };
             match offer {
                 Some(offer) if offer.hello.session == Some(name) => break offer.incoming,
@@ -100,7 +113,7 @@ impl SessionManager {
             }
         };
         incoming.reply(&HelloReply::Welcome).await?;
-        self.run(name, link, incoming, number).await;
+        self.run(name, outgoing, incoming, local_number).await;
         // Only the lower end connects on its own initiative, so it must pause between sessions.
         sleep(REDIAL).await;
         Ok(())
@@ -108,11 +121,11 @@ impl SessionManager {
 
     /// Joins a session as the higher end: waits for a connection, and connects back, unless the
     /// session is over.
-    async fn join(&mut self, number: u64) -> Result<(), DialError> {
-        if self.next.is_none() {
-            self.next = self.offers.recv().await;
+    async fn join(&mut self, local_number: u64) -> Result<(), DialError> {
+        if self.next_offer.is_none() {
+            self.next_offer = self.offers.recv().await;
         }
-        let Some(offer) = self.next.take() else {
+        let Some(offer) = self.next_offer.take() else {
             return pending().await;
         };
         let mut incoming = offer.incoming;
@@ -123,29 +136,30 @@ impl SessionManager {
         };
         incoming.reply(&HelloReply::Welcome).await?;
         // Stop dialling back if the peer offers another session, or closes this one.
-        let link = tokio::select! {
-            link = dial_back(&self.hub, self.peer, self.address, name) => link?,
+        let outgoing = tokio::select! {
+            outgoing = dial_back(&self.hub, self.peer, self.address, name) => outgoing?,
             offer = self.offers.recv() => {
-                self.next = offer;
+                self.next_offer = offer;
                 return Ok(());
             }
             () = closed(&mut incoming) => return Ok(()),
         };
-        self.run(name, link, incoming, number).await;
+        self.run(name, outgoing, incoming, local_number).await;
         Ok(())
     }
 
     /// Carries messages in both directions until the session ends, and reports its beginning and
-    /// end to the host.
+    /// end to the state machine. `number` is the session's local number.
     async fn run(
         &mut self,
         name: SessionName,
-        mut link: OutLink,
+        mut outgoing: OutLink,
         mut incoming: InLink,
         number: u64,
     ) {
         let (peer, hub) = (self.peer, Arc::clone(&self.hub));
         let outbox = &Arc::clone(&self.outbox);
+        // `Some` reports that the link is up, and `None` that it is down.
         let report = |session| hub.events.send(HostEvent::Link { peer, session });
         outbox.open(number);
         if report(Some(number)).await.is_err() {
@@ -153,7 +167,7 @@ impl SessionManager {
         }
         tracing::info!(%peer, number, "session up");
         let why = tokio::select! {
-            error = link.send_all(outbox) => error.to_string(),
+            error = outgoing.send_all(outbox) => error.to_string(),
             ended = incoming.receive(peer, &hub) => {
                 ended.err().map_or("closed".to_owned(), |error| error.to_string())
             }
@@ -161,7 +175,7 @@ impl SessionManager {
         };
         // Close both connections before notifying the state machine, so that no message can arrive
         // later.
-        drop((link, incoming));
+        drop((outgoing, incoming));
         outbox.close();
         tracing::info!(%peer, number, why, "session down");
         let _ = report(None).await;
@@ -175,7 +189,7 @@ impl SessionManager {
             };
             // Only the lower end begins sessions, so only the higher end can be offered a new one.
             if self.hub.identity.node > self.peer && offer.hello.session.is_some_and(later) {
-                self.next = Some(offer);
+                self.next_offer = Some(offer);
                 return;
             }
             refuse(offer).await;
@@ -198,8 +212,9 @@ async fn dial_back(
 ) -> Result<OutLink, DialError> {
     loop {
         match dial(hub, peer, address, Some(name)).await {
-            Ok(link) => return Ok(link),
-            // The session is over. The peer will begin another one.
+            Ok(outgoing) => return Ok(outgoing),
+            // The session is over, and the peer will begin another. That is normal, so turn it into
+            // an I/O error. `back_off` would log a refusal as an error, and wait longer.
             Err(DialError::Refused(why)) => return Err(std::io::Error::other(why).into()),
             Err(error) => error.back_off(peer, &mut None).await,
         }

@@ -5,6 +5,9 @@
 //! so that all servers fit into one list. `tribunal node` then calls [`BuiltIn::serve`]. A run
 //! starts such nodes through [`LocalSystem`], and treats them exactly like a third-party system.
 //!
+//! The parts of this file are `BuiltIn` and its methods; `ServerMachine`, with two helpers for its
+//! implementations (`all_nodes` and `wrong_version`); and `ConfigError`.
+//!
 //! A node can record its inputs and outputs in a *trace*, which is later replayed through the state
 //! machine. A *fix* is a change in a protocol's behaviour since some release. To replay a trace of
 //! that release, the old behaviour, a `LaterBug`, is turned on again.
@@ -68,8 +71,11 @@ pub struct BuiltIn {
     #[doc(hidden)] // for the program
     pub has_instances: bool,
     client: MakeClient,
+    /// The state machine's functions, with their types erased.
     machine: &'static ServiceType,
+    /// Builds the state machine's configuration for one node.
     configure: fn(&NodeConfig) -> Result<MachineSetup, ConfigError>,
+    /// The protocol's fixes since earlier releases.
     fixes: &'static [Fix],
     /// Changes a configuration so that it lacks one of the fixes.
     restore_bug: fn(&mut DynConfig, LaterBug),
@@ -150,6 +156,7 @@ impl BuiltIn {
         refusal.map_or(Ok(()), |why| Err(ConfigError::Setting(why)))
     }
 
+    /// Refuses a setting that the system does not have.
     fn check_names(&self, settings: &ChosenSettings) -> Result<(), ConfigError> {
         let known: Vec<_> = self.settings.iter().map(|setting| setting.name).collect();
         let Some((name, _)) = settings.iter().find(|(name, _)| !known.contains(name)) else {
@@ -188,6 +195,8 @@ impl BuiltIn {
         self.serve_as(options, joins, exit_with_parent)
     }
 
+    /// Checks the options, and runs the node. `joins` is true if it must wait to be added to an
+    /// existing cluster.
     #[cfg(unix)]
     fn serve_as(
         &self,
@@ -204,6 +213,7 @@ impl BuiltIn {
         }
         self.check_names(&options.settings)?;
         self.check_size(options.peers.len() + 1)?;
+
         let node_config = options.node_config();
         let configured = (self.configure)(&node_config)?;
         options.clock.can_be_set |= configured.has_wall_clock;
@@ -212,8 +222,8 @@ impl BuiltIn {
         }
 
         // The *founders* are the nodes that began the cluster. `claimed` lists them according to
-        // the command line; the data folder may know better. A node that joins claims no founders,
-        // and observers are never founders.
+        // the command line. The runtime later compares that with the founders that the data folder
+        // has stored. A node that joins claims no founders, and observers are never founders.
         let founds = |node: &NodeId| !joins && !configured.observers.contains(node);
         let claimed = Claimed {
             node: node_config.node,
@@ -229,14 +239,15 @@ impl BuiltIn {
         ))
     }
 
-    /// Builds a setup that configures the state machine once the stored founders are known. If the
-    /// members can change, the peers on the command line need not be the founders.
+    /// Builds the runtime's `Setup`, which configures the state machine a second time, once the
+    /// runtime has read the founders from the data folder. If the members can change, the peers on
+    /// the command line need not be the founders, so the stored ones replace them.
     #[cfg(unix)]
     fn founded_setup(
         &self,
         mut node_config: NodeConfig,
         claimed: Claimed,
-        setup: MachineSetup,
+        from_options: MachineSetup,
     ) -> Setup {
         let (configure, can_change) = (self.configure, claimed.can_change);
         let configure = Box::new(move |founders: &BTreeSet<NodeId>| {
@@ -248,8 +259,8 @@ impl BuiltIn {
         });
         Setup::Founded(Founding {
             claimed,
-            settings: setup.stored_settings.into_iter().collect(),
-            guard: setup.folder_guard,
+            settings: from_options.stored_settings.into_iter().collect(),
+            guard: from_options.folder_guard,
             configure,
         })
     }
@@ -280,8 +291,10 @@ struct MachineSetup {
     config: DynConfig,
     /// The time until a silent node is suspected; `None` if nodes never suspect each other.
     suspicion: Option<SuspicionTimeout>,
+    /// The nodes that count in no quorum.
     #[cfg_attr(windows, allow(dead_code))]
     observers: BTreeSet<NodeId>,
+    /// The settings that stored data depends on, with their values.
     #[cfg_attr(windows, allow(dead_code))]
     stored_settings: Vec<(&'static str, String)>,
     /// The precautions for a node that starts with an empty folder, and so may have lost its data.

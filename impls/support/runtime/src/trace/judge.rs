@@ -80,7 +80,7 @@ impl fmt::Display for Violation {
 impl TraceVerdict {
     /// Returns the total number of steps of all nodes.
     pub fn steps(&self) -> usize {
-        self.nodes.values().map(|tally| tally.steps).sum()
+        self.nodes.values().map(|counts| counts.steps).sum()
     }
 }
 
@@ -94,21 +94,22 @@ pub fn judge<M: Machine>(
     traces: &BTreeMap<NodeId, PathBuf>,
     config: &dyn Fn(&NodeConfig) -> Result<M::Config, String>,
 ) -> Result<TraceVerdict, TraceError> {
+    // `role` is the `NodeConfig` in the line with which a trace records a start.
     let config = |start: &TraceStart| Ok(Box::new(config(&start.role)?) as DynConfig);
     judge_untyped(traces, untyped::machine_type::<M>(), &config)
 }
 
-/// Like `judge`, for a state machine that is described by `kind` instead of a type parameter. So
-/// this code is compiled once for all protocols.
+/// Like `judge`, for a state machine that is described by `machine_type` instead of a type
+/// parameter. So this code is compiled once for all protocols.
 pub(crate) fn judge_untyped(
     traces: &BTreeMap<NodeId, PathBuf>,
-    kind: &'static MachineType,
+    machine_type: &'static MachineType,
     config: &dyn Fn(&TraceStart) -> Result<DynConfig, String>,
 ) -> Result<TraceVerdict, TraceError> {
     let mut replays = Vec::new();
     let mut nodes = BTreeMap::new();
     for (node, path) in traces {
-        let mut replay = DynReplay::new(kind, Box::new(config));
+        let mut replay = DynReplay::new(machine_type, Box::new(config));
         let violation = replay_file(*node, path, &mut replay)?;
         if violation.is_some() {
             let nodes = [(*node, replay.tally)].into();
@@ -131,13 +132,13 @@ fn replay_file(
 ) -> Result<Option<Violation>, TraceError> {
     let mut reader = TraceReader::open(path)?;
     while let Some(next) = reader.next()? {
-        let wrong = match &next.line {
+        let result = match &next.line {
             TraceLine::Start(TraceStart { role: recorded, .. }) if recorded.node != node => {
                 Err(format!("the trace is of {}, not of {node}", recorded.node))
             }
             _ => replay.check(&next),
         };
-        if let Err(what) = wrong {
+        if let Err(what) = result {
             return Ok(Some(Violation {
                 node,
                 trace: path.to_owned(),
@@ -163,8 +164,8 @@ fn find_unsent(
     }
     for (to, replay) in nodes {
         for (from, message, line) in &replay.delivered {
-            let left = in_flight.entry((*from, *to, *message)).or_default();
-            if *left == 0 {
+            let undelivered = in_flight.entry((*from, *to, *message)).or_default();
+            if *undelivered == 0 {
                 return Some(Violation {
                     node: *to,
                     trace: traces[to].clone(),
@@ -174,7 +175,7 @@ fn find_unsent(
                     ),
                 });
             }
-            *left -= 1;
+            *undelivered -= 1;
         }
     }
     None

@@ -5,10 +5,19 @@
 //! state machine are *calls*: a start, or a step with one input. The other lines say when outputs
 //! left, and when writes reached the disk.
 //!
-//! The nodes take turns, one call each, so that steps without a causal order tend to overlap. A
-//! node whose next step receives a message misses its turn until that message has been sent. Traces
-//! have no common clock, so this need not be the order in real time. But every such order is a
-//! possible execution of the cluster (Lamport 1978; Chandy and Lamport 1985).
+//! Traces have no common clock, so the merge chooses an order. The nodes take turns, one call each,
+//! so that steps without a causal order tend to overlap. A node whose next step receives a message
+//! misses its turn until that message has been sent:
+//!
+//! ```text
+//! n1:      start, receive m
+//! n2:      start, timer, timer that sends m
+//! merged:  n1 start, n2 start, n2 timer, n2 timer, n1 receive m
+//! ```
+//!
+//! This need not be the order in real time. But every order that keeps each trace's order, and has
+//! each message sent before it is received, is a possible execution of the cluster (Lamport 1978;
+//! Chandy and Lamport 1985).
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -71,33 +80,38 @@ impl TracedInput {
 /// A callback that receives each call, and may end the replay.
 pub type OnTracedCall<'a> = &'a mut dyn FnMut(TracedCall<'_>) -> ControlFlow<()>;
 
+/// Builds a node's configuration from the line that records its start.
 type ConfigOf<'a> = &'a dyn Fn(&TraceStart) -> Result<DynConfig, String>;
 
-/// The sender, the receiver and the content of a message.
-type MessageName = (NodeId, NodeId, Fingerprint);
+/// Identifies a message by its sender, its receiver and a hash of its content.
+type MessageId = (NodeId, NodeId, Fingerprint);
 
 /// The position of the merge in one node's trace.
 struct NodeTrace<'a> {
     node: NodeId,
     reader: TraceReader<'a>,
+    /// The node's state machine, which repeats the lines and compares its outputs with them.
     replay: DynReplay<'a>,
-    /// A delivery that waits until its message is sent.
-    waiting: Option<(NumberedLine, MessageName)>,
+    /// A line that was read but not replayed, because it receives a message that is not sent yet.
+    waiting: Option<(NumberedLine, MessageId)>,
     is_over: bool,
 }
 
-/// The numbers of calls that the replay has not reached yet, from which it knows when the final
-/// part begins.
+/// Counts down the calls of all nodes, to find where the final part of the run begins (see
+/// `TracedCall::is_at_end`). Starts and clients' requests come *from outside*. If 100 calls follow
+/// the last of those, about the last 50 are the final part.
 #[derive(Default)]
 struct CallsLeft {
+    /// The number of calls that are not replayed yet.
     all: usize,
-    /// The number of remaining starts and requests.
+    /// The number of those that come from outside.
     from_outside: usize,
-    /// The number of calls that remained after the latest start or request.
-    after_outside: usize,
+    /// The value of `all` just after the latest call from outside.
+    all_after_outside: usize,
 }
 
 impl CallsLeft {
+    /// Counts the calls, in a separate pass over the files.
     fn count(traces: &[NodeTrace<'_>]) -> Result<Self, TraceError> {
         let mut left = CallsLeft::default();
         for trace in traces {
@@ -115,9 +129,9 @@ impl CallsLeft {
         self.all = self.all.saturating_sub(is_call(line).into());
         if is_from_outside(line) {
             self.from_outside = self.from_outside.saturating_sub(1);
-            self.after_outside = self.all;
+            self.all_after_outside = self.all;
         }
-        self.from_outside == 0 && 2 * self.all <= self.after_outside
+        self.from_outside == 0 && 2 * self.all <= self.all_after_outside
     }
 }
 
@@ -135,10 +149,11 @@ fn is_from_outside(line: &TraceLine) -> bool {
 }
 
 /// Replays the traces together. Returns whether it reached the end of each. The replay stops early
-/// if `on_call` breaks, or if a trace differs from the state machine.
+/// if `on_call` breaks, if a trace differs from the state machine, or if a node receives a message
+/// that no trace sends.
 pub(crate) fn replay_merged(
     traces: &BTreeMap<NodeId, PathBuf>,
-    kind: &'static MachineType,
+    machine_type: &'static MachineType,
     config: ConfigOf<'_>,
     on_call: OnTracedCall<'_>,
 ) -> Result<bool, TraceError> {
@@ -147,24 +162,25 @@ pub(crate) fn replay_merged(
         nodes.push(NodeTrace {
             node: *node,
             reader: TraceReader::open(path)?,
-            replay: DynReplay::new(kind, Box::new(config)),
+            replay: DynReplay::new(machine_type, Box::new(config)),
             waiting: None,
             is_over: false,
         });
     }
 
     let mut left = CallsLeft::count(&nodes)?;
-    let mut in_flight: HashMap<MessageName, usize> = HashMap::new();
+    // The number of copies of each message that are sent, and not received yet.
+    let mut in_flight: HashMap<MessageId, usize> = HashMap::new();
     loop {
         let mut has_moved = false;
         for trace in &mut nodes {
-            while let Some(next) = trace.next_line(kind, &mut in_flight)? {
+            while let Some(next) = trace.next_line(machine_type, &mut in_flight)? {
                 has_moved = true;
                 let is_at_end = left.count_off(&next.line);
-                if trace
+                let may_continue = trace
                     .replay_line(&next, is_at_end, config, on_call)
-                    .is_none()
-                {
+                    .is_some();
+                if !may_continue {
                     return Ok(false);
                 }
                 for (to, message) in trace.replay.sent.drain(..) {
@@ -184,24 +200,25 @@ pub(crate) fn replay_merged(
 }
 
 impl NodeTrace<'_> {
-    /// Returns the next line, unless it delivers a message that is not in flight yet.
+    /// Returns the next line. Returns `None` if the trace has ended, or if the line delivers a
+    /// message that is not in flight yet.
     fn next_line(
         &mut self,
-        kind: &MachineType,
-        in_flight: &mut HashMap<MessageName, usize>,
+        machine_type: &MachineType,
+        in_flight: &mut HashMap<MessageId, usize>,
     ) -> Result<Option<NumberedLine>, TraceError> {
         if self.waiting.is_none() && !self.is_over {
             let Some(next) = self.reader.next()? else {
                 self.is_over = true;
                 return Ok(None);
             };
-            match self.delivered_message(kind, &next.line) {
+            match self.delivered_message(machine_type, &next.line) {
                 Some(message) => self.waiting = Some((next, message)),
                 None => return Ok(Some(next)),
             }
         }
 
-        let is_sent = |(_, message): &mut (_, MessageName)| in_flight.contains_key(message);
+        let is_sent = |(_, message): &mut (_, MessageId)| in_flight.contains_key(message);
         let Some((next, message)) = self.waiting.take_if(is_sent) else {
             return Ok(None);
         };
@@ -213,18 +230,19 @@ impl NodeTrace<'_> {
     }
 
     /// Returns the message that this line delivers to the node, if any.
-    fn delivered_message(&self, kind: &MachineType, line: &TraceLine) -> Option<MessageName> {
+    fn delivered_message(&self, machine_type: &MachineType, line: &TraceLine) -> Option<MessageId> {
         let TraceLine::Step(step) = line else {
             return None;
         };
         let TraceInput::Message { from, message } = &step.input else {
             return None;
         };
-        let message = (kind.read_message)(message.as_slice()).ok()?;
+        let message = (machine_type.read_message)(message.as_slice()).ok()?;
         Some((*from, self.node, message_to(self.node, &*message)))
     }
 
-    /// Replays a line, and reports it if it is a call. Returns `None` if the replay must end.
+    /// Replays a line, and passes it to `on_call` if it is a call. Returns `None` if the line does
+    /// not match the state machine, or if `on_call` breaks.
     fn replay_line(
         &mut self,
         next: &NumberedLine,
@@ -232,13 +250,15 @@ impl NodeTrace<'_> {
         config: ConfigOf<'_>,
         on_call: OnTracedCall<'_>,
     ) -> Option<()> {
-        // Copy the input first, because replaying the step removes the timer that expires.
+        // Decode the input before the step. A trace names a timer only by its hash, which is looked
+        // up among the timers that are set, and the step removes the timer that expires.
         let input = match &next.line {
             TraceLine::Step(step) => Some(self.replay.peek_input(&step.input)?),
             _ => None,
         };
         self.replay.check(next).ok()?;
-        // The merge matches deliveries through `in_flight`, so this list would only grow.
+        // The replay collects the delivered messages for a later comparison with those sent. The
+        // merge compares them through `in_flight` instead, so that list would only grow.
         self.replay.delivered.clear();
 
         let (clock, cause) = match (&next.line, input) {

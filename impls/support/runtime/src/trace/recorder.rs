@@ -2,12 +2,19 @@
 //! find mistakes in the runtime. A *persist* is a write that the state machine requests, and a
 //! *frame* is a batch of persists that is synced together.
 //!
-//! The task that steps the state machine and the thread that writes to disk both add lines. They
-//! call [`Recorder::flush`] before the announced events happen. So if a process dies, the events of
-//! unflushed lines never happened.
+//! Two threads add lines. Here is one step that writes to disk and then sends a message:
 //!
-//! Hashing the machine's whole state takes at most a twentieth of the time, so that a trace does
-//! not slow down a node with a long log. Other steps have no hash of the state.
+//! ```text
+//! the state machine's task    taken, step                     leaves, flush, then sends
+//! the disk's thread                  handed, writes, durable
+//! ```
+//!
+//! Lines are buffered until [`Recorder::flush`]. A write or an output is recorded and flushed
+//! before it happens. So if the process dies, the trace still has everything that the disk or
+//! another node may have seen.
+//!
+//! Each step has a hash of its outputs, and if there is time, a hash of the machine's whole state.
+//! That is slow for a node with a long log, so it gets at most a twentieth of the time.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -37,7 +44,9 @@ pub struct Recorder {
 struct TraceFile {
     file: File,
     path: PathBuf,
+    /// The lines since the last flush.
     buffer: Vec<u8>,
+    /// The time at which this process opened the trace.
     began: Instant,
     /// The total time spent on hashing states.
     hashing: Duration,
@@ -78,10 +87,11 @@ impl Recorder {
         })
     }
 
-    /// Records that the node has recovered.
+    /// Records that the node has recovered from `durable`, into the state `machine` and with these
+    /// `outputs`. `incarnation` counts the node's starts.
     pub fn start<M: Machine>(
         &self,
-        role: impl FnOnce() -> NodeConfig,
+        node_config: impl FnOnce() -> NodeConfig,
         incarnation: u64,
         durable: &M::Durable,
         clock: Clock,
@@ -91,7 +101,7 @@ impl Recorder {
             TraceLine::Start(TraceStart {
                 version: VERSION,
                 machine: M::NAME.to_owned(),
-                role: role(),
+                role: node_config(),
                 incarnation,
                 // The hash of the data that the node found on its disk.
                 found: hash_of(durable),
@@ -105,7 +115,8 @@ impl Recorder {
         });
     }
 
-    /// Converts an input to the format of the trace. Returns `None` without a trace.
+    /// Converts an input to the format of the trace, for a later call of `step`. This must happen
+    /// first, because the state machine consumes the input. Returns `None` without a trace.
     pub fn taken<M: Machine>(&self, input: &Input<M>) -> Option<TraceInput> {
         self.trace.as_ref().map(|_| TraceInput::of(input))
     }
@@ -194,12 +205,13 @@ impl Recorder {
 impl TraceFile {
     /// The machine's fingerprint, unless hashing has taken too much time.
     fn hash_state(&mut self, hash: impl FnOnce() -> Fingerprint) -> Option<Fingerprint> {
-        let begun = Instant::now();
-        if self.hashing * HASHING_SHARE > begun - self.began {
+        let now = Instant::now();
+        let trace_age = now - self.began;
+        if self.hashing * HASHING_SHARE > trace_age {
             return None;
         }
         let state = hash();
-        self.hashing += begun.elapsed();
+        self.hashing += now.elapsed();
         Some(state)
     }
 }

@@ -1,8 +1,10 @@
 //! Checks that one node's runtime has faithfully executed its state machine.
 //!
 //! During a run, the runtime records the node's inputs, outputs and writes to disk in a file, the
-//! *trace*. The replay here feeds the same inputs to a fresh state machine. It also keeps the books
-//! that a correct runtime would keep, and compares each line of the trace with them.
+//! *trace*. The replay here feeds the same inputs to a fresh state machine. It also tracks what a
+//! correct runtime would: the timers that are set, the outputs that wait, and the writes that are
+//! under way. Each line of the trace must fit that state. To stay small, a trace has most data only
+//! as a hash, a `Fingerprint`.
 //!
 //! A *persist* is a write that the state machine requests. The runtime *hands* persists to the disk
 //! in batches, and later learns that they are durable. A message or response with `Gate::Durable`
@@ -64,12 +66,15 @@ pub(crate) type ConfigFn<'a> = Box<dyn Fn(&TraceStart) -> Result<DynConfig, Stri
 
 /// [`Replay`] without the type of the machine.
 pub(super) struct DynReplay<'a> {
+    /// The functions that need the state machine's types, such as the decoders of its inputs.
     kind: &'static MachineType,
     config: ConfigFn<'a>,
+    /// The current incarnation; `None` while the node is down.
     running: Option<ReplayNode>,
     incarnation: u64,
     disk: ReplayDisk,
-    /// The sent messages with their receivers, in order.
+    /// The sent messages with their receivers, in order. The caller matches these with the
+    /// `delivered` messages of the other nodes.
     pub(super) sent: Vec<(NodeId, Fingerprint)>,
     /// The delivered messages with their senders and lines, in order.
     pub(super) delivered: Vec<(NodeId, Fingerprint, usize)>,
@@ -239,7 +244,7 @@ impl<'a> DynReplay<'a> {
             ));
         }
         self.incarnation = start.incarnation;
-        let is_damaged = self.disk.recover(self.kind, start)?;
+        let is_damaged = self.disk.check_start(self.kind, start)?;
         self.tally.damaged += usize::from(is_damaged);
 
         let config = (self.config)(start)?;
@@ -271,11 +276,14 @@ impl<'a> DynReplay<'a> {
 }
 
 impl ReplayDisk {
-    /// Checks that a start found the durable data, plus a prefix of the persists handed over since.
-    /// Returns whether bulk data is damaged.
-    fn recover(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
-        // The hash of the data that the node found.
-        let found = start.found;
+    /// Checks the data that a node found at its start, and continues from that data. Returns
+    /// whether its bulk data is damaged.
+    ///
+    /// Say that the persists A and B were handed over before a crash, but were not yet durable. The
+    /// node may then find the durable data alone, with A, or with A and B. If it found none of
+    /// these, it must differ from one of them only in its bulk data.
+    fn check_start(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
+        let found_hash = start.found;
         let mut found_data = (kind.new_memory)();
         // A state machine with bulk data records all the data that it found, not only a hash.
         if let Some(bytes) = &start.whole {
@@ -286,22 +294,24 @@ impl ReplayDisk {
         let mut is_damaged = false;
         // Apply the handed persists one by one, until the data matches what the node found.
         loop {
-            if hash_of(self.data.durable()) == found {
+            if hash_of(self.data.durable()) == found_hash {
                 self.handed.clear();
                 return Ok(false);
             }
             // If only the bulk data differs, it was damaged. But keep looking for an exact match
             // first.
-            let rest = |data: &dyn DynDurable| without_bulk(|| data.durable().write(Vec::new()));
-            is_damaged |= start.whole.is_some() && rest(&*self.data) == rest(&*found_data);
+            let apart_from_bulk =
+                |data: &dyn DynDurable| without_bulk(|| data.durable().write(Vec::new()));
+            is_damaged |= start.whole.is_some()
+                && apart_from_bulk(&*self.data) == apart_from_bulk(&*found_data);
             let Some(persist) = self.handed.pop_front() else {
                 if is_damaged {
                     self.data = found_data;
                     return Ok(true);
                 }
                 return Err(format!(
-                    "what it found ({found}) is neither what was durable nor that with the first \
-                     of {count} persists that had been handed to the disk"
+                    "what it found ({found_hash}) is neither what was durable nor that with the \
+                     first of {count} persists that had been handed to the disk"
                 ));
             };
             self.data.apply(&*persist);
@@ -328,13 +338,13 @@ impl ReplayNode {
         };
         self.machine
             .step(self.clock, input, &Recorder::default(), choices);
-        let after = |wrong: Mismatch| match self.decode_input(&step.input) {
+        let with_input = |wrong: Mismatch| match self.decode_input(&step.input) {
             Ok(input) => format!("{wrong} after {input:?}"),
             Err(name) => format!("{wrong} after {name}"),
         };
-        compare("outputs", self.machine.outputs_hash(), step.outputs).map_err(after)?;
+        compare("outputs", self.machine.outputs_hash(), step.outputs).map_err(with_input)?;
         if let Some(state) = step.state {
-            compare("state", self.machine.state_hash(), state).map_err(after)?;
+            compare("state", self.machine.state_hash(), state).map_err(with_input)?;
         }
         self.take_outputs();
         Ok(delivered)
@@ -357,6 +367,8 @@ impl ReplayNode {
         self.decode_input(recorded)
     }
 
+    /// Decodes the input in a line. Fails for a timer, of which a trace has only a hash and a name.
+    /// That error is the timer's name, which `step` uses in its messages.
     fn decode_input(&self, recorded: &TraceInput) -> Result<DynInput, Mismatch> {
         let unknown = |error| format!("an input that cannot be read: {error}");
         Ok(match recorded {
@@ -368,7 +380,6 @@ impl ReplayNode {
                 peer: *peer,
                 up: *up,
             },
-            // Timers are not serialized, so only the name is left.
             TraceInput::Timer { name, .. } => return Err(format!("Timer({name})")),
             TraceInput::Request { id, request } => DynInput::Request {
                 id: RequestId(*id),
@@ -378,7 +389,8 @@ impl ReplayNode {
         })
     }
 
-    /// Enters the outputs of the state machine's last start or step into the books.
+    /// Takes the outputs of the state machine's last start or step, as a correct runtime would:
+    /// queues the persists, sets the timers, and holds the messages and responses.
     fn take_outputs(&mut self) {
         for output in self.machine.take() {
             let (fingerprint, to, gate) = match output {

@@ -1,3 +1,10 @@
+//! Hides the types of a protocol's state machine from the runtime, which runs it as a real process.
+//!
+//! `TypedMachine` wraps a `Machine`, and implements `DynMachine`. Messages, requests and timers
+//! cross that trait in boxes. Each step is also written to the node's *trace* by a `Recorder`. A
+//! replay of the trace repeats the steps, and compares hashes (`Fingerprint`) of the outputs and
+//! the state.
+
 use std::any::Any;
 
 use tribunal_machine::choices::Choices;
@@ -10,14 +17,15 @@ use super::value::{BoxValue, DynTimer, downcast};
 use crate::trace::line::{Fingerprint, hash_of};
 use crate::trace::{NodeConfig, Recorder};
 
-/// The data that a trace records for a start: the recorder, the node's configuration and the
-/// incarnation.
+/// The arguments for tracing a node's start: the recorder, the node's configuration, and the number
+/// of its incarnation, which changes with each restart.
 pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
 /// A running state machine with its configuration, without its types. The runtime and the replay of
 /// traces use only this trait, so they are compiled once for all protocols.
 pub(crate) trait DynMachine: Send + Sync {
-    /// Takes an input, and records the step.
+    /// Handles an input, and records the step. The outputs wait for `take`. For `choices`, see
+    /// `with_choices`.
     fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices);
 
     /// Removes and returns the outputs that the state machine has requested so far.
@@ -28,16 +36,19 @@ pub(crate) trait DynMachine: Send + Sync {
 
     fn state_hash(&self) -> Fingerprint;
 
+    /// A summary of the node's state, for those who ask for its status.
     fn view(&self) -> View;
 
-    /// The founders and addresses in the node's log, if the protocol has added a node.
+    /// The cluster's first members, and the addresses of the nodes that were added later, as the
+    /// node's log has them. `None` if no node was added.
     fn roster(&self) -> Option<&Roster>;
 
-    /// Returns whether further damage to a disk could lose data, such as during a repair.
+    /// Returns whether the node may still be repairing damaged data. Further damage to any disk
+    /// could then destroy the last copy.
     fn repairs(&self) -> bool;
 
-    /// The number of requests that the node has executed since its start, if the nodes share the
-    /// work.
+    /// The number of requests that the node has executed since its start, so that a run can show
+    /// each node's share. `None` unless the protocol divides the requests among its nodes.
     fn served(&self) -> Option<u64>;
 }
 
@@ -81,14 +92,14 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
     fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices) {
         let input = to_typed(input);
         // Convert the input to the trace's format now, because the step consumes it.
-        let taken = recorder.taken(&input);
+        let traced_input = recorder.taken(&input);
         let context = Context {
             config: &self.config,
             clock,
         };
         let step = || self.machine.step(context, input, &mut self.outputs);
         with_choices::<M, _>(choices, recorder, step);
-        recorder.step(taken, clock, &self.machine, self.outputs.as_slice());
+        recorder.step(traced_input, clock, &self.machine, self.outputs.as_slice());
     }
 
     fn take(&mut self) -> Vec<DynOutput> {

@@ -71,12 +71,13 @@ struct PeerLink {
 
 /// The state that the threads of a bridge share.
 struct NodeBridge {
+    /// The node's name in Maelstrom's messages, such as `n1`.
     name: String,
     peers: HashMap<String, PeerLink>,
     /// The connection to the driver, which hosts the clients and the services.
     driver: Mutex<Option<TcpStream>>,
-    /// The messages that wait until the program is ready; `None` once it is. Clients' requests
-    /// always wait here.
+    /// The messages that arrived before the program was ready; `None` once it is. Until then, all
+    /// requests of clients wait here.
     early: Mutex<Option<Vec<String>>>,
     /// True if the program needs a `topology` message after `init`. Messages from peers then wait
     /// in `early` too, so that they cannot overtake it. Otherwise, they need not wait: `init` is
@@ -111,7 +112,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         topology,
         latency,
         distribution,
-        first,
+        first_name,
         program @ ..,
     ] = arguments
     else {
@@ -133,14 +134,14 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     }
     let peers = peers.split(',').filter_map(|it| it.split_once('='));
     let mut peers: Vec<(&str, &str)> = peers.collect();
-    // The harness numbers nodes from 1. To start at `n0`, rename only the last node, so that all
-    // others keep their names.
+    // The harness numbers nodes from 1, but a program may expect `n0` first. Rename only the last
+    // node, so that all others keep their names: n1, n2, n3 become n1, n2, n0.
     let mut name = name.as_str();
-    if first == "n0"
+    if first_name == "n0"
         && let Some((last, address)) = peers.pop()
     {
-        peers.insert(0, (first, address));
-        name = if name == last { first } else { name };
+        peers.insert(0, (first_name, address));
+        name = if name == last { first_name } else { name };
     }
 
     let listener = TcpListener::bind((address.as_str(), PORT))?;
@@ -229,9 +230,10 @@ const DISTRIBUTIONS: [&str; 3] = ["constant", "uniform", "exponential"];
 /// Returns a generator of random latencies with this mean, as `maelstrom.net/latency-dist` does.
 fn latencies(mean: u32, distribution: &str, seed: &str) -> impl FnMut() -> Duration + use<> {
     let mut random = ChaCha8Rng::seed_from_u64(seed.bytes().map(u64::from).sum());
+    // Turns a uniform random number from 0 to 1 into a factor whose mean is 1.
     let factor: fn(f64) -> f64 = match distribution {
-        "uniform" => |share| 2.0 * share,
-        "exponential" => |share| -(1.0 - share).ln(),
+        "uniform" => |uniform| 2.0 * uniform,
+        "exponential" => |uniform| -(1.0 - uniform).ln(),
         _ => |_| 1.0,
     };
     move || Duration::from_millis(mean.into()).mul_f64(factor(random.random()).abs())
@@ -246,7 +248,8 @@ fn write_input(
 ) -> io::Result<()> {
     for (id, line) in lines.into_iter().enumerate() {
         gauge.count_taken();
-        // A growing queue counts as a flood only while its receiver runs, and is not paused.
+        // A queue also grows while its receiver is paused, which is no flood. So note that this
+        // receiver still takes messages.
         gauge.count_sign_of_life();
         let has_id =
             line.contains("\"id\"") && line.parse::<Json>().is_ok_and(|it| it.get("id").is_some());
@@ -524,12 +527,13 @@ fn topology_of(topology: &str, names: &[&str]) -> Json {
     let width = (count as f64).sqrt().ceil() as usize;
     let are_linked = |one: usize, other: usize| {
         let (low, high) = (one.min(other), one.max(other));
-        let parent = |children: usize| high > 0 && (high - 1) / children == low;
+        // In a tree, the nodes are numbered level by level, as in a heap.
+        let is_parent = |children: usize| high > 0 && (high - 1) / children == low;
         match topology {
             "line" => low + 1 == high,
-            "tree" | "tree2" => parent(2),
-            "tree3" => parent(3),
-            "tree4" => parent(4),
+            "tree" | "tree2" => is_parent(2),
+            "tree3" => is_parent(3),
+            "tree4" => is_parent(4),
             "total" => true,
             // A grid: the node below, or the next node in the same row.
             _ => low + width == high || (low + 1 == high && high % width != 0),

@@ -11,7 +11,8 @@
 //! The harness can ask a node to crash itself after a certain output, such as the third
 //! `vote-reply`. `self.crash` holds that request, and `self.crashing` is set once the node has
 //! reached the output. A request can be limited to *early* outputs, which leave while an earlier
-//! write is not durable yet.
+//! write is not durable yet. A request can also name a *frame*, a batch of writes to disk, instead
+//! of an output.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,14 +61,14 @@ impl Outgoing {
 
 /// A requested crash that the node has reached, and is about to perform.
 pub(super) struct PendingCrash {
-    place: CrashPoint,
+    crash_point: CrashPoint,
     /// The client's queue, if the last output was a response. The crash waits until that is empty.
     last_response: Option<Arc<Outbox>>,
 }
 
 impl MachineHost {
-    /// Sends all outputs that the gate releases. Then answers each client's request for the node's
-    /// status whose earlier outputs have all left.
+    /// Sends all outputs that the gate releases. Then responds to the waiting requests for the
+    /// node's status. Such a response waits until all outputs from before its request have left.
     pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
         loop {
             // The roster has the addresses of added nodes. Look at it first, because the step that
@@ -75,7 +76,7 @@ impl MachineHost {
             self.peers.link_added_nodes(self.machine.roster());
 
             let leaving = self.release_outputs()?;
-            let is_idle = leaving.is_empty();
+            let released_nothing = leaving.is_empty();
             for ReleasedOutput { output, early } in leaving {
                 self.dispatch(output, early);
             }
@@ -89,7 +90,7 @@ impl MachineHost {
                     let from = self.node;
                     self.step(DynInput::Message { from, message });
                 }
-                None if is_idle => break,
+                None if released_nothing => break,
                 None => {}
             }
         }
@@ -111,8 +112,10 @@ impl MachineHost {
         Ok(())
     }
 
+    /// Queues one released output for its receiver, and counts it towards the requested crash.
     fn dispatch(&mut self, output: Outgoing, early: bool) {
-        // When a harness feeds the node a path of the model checker, it takes the outputs too.
+        // A harness may feed the node the events of a path from the model checker. `capture` then
+        // keeps the output for that harness, and nothing is sent.
         if self.capture(&output) {
             return;
         }
@@ -134,9 +137,9 @@ impl MachineHost {
             }
             Outgoing::Answer { id, outcome } => {
                 // Only a success counts towards a crash, because a refusal promises nothing.
-                let promises = matches!(outcome, Outcome::Ok(_));
+                let is_success = matches!(outcome, Outcome::Ok(_));
                 let last_response = self.answer(id, outcome);
-                if promises {
+                if is_success {
                     self.count_output(CrashAfter::Answer, early, last_response);
                 }
             }
@@ -150,23 +153,23 @@ impl MachineHost {
         early: bool,
         last_response: Option<Arc<Outbox>>,
     ) -> bool {
-        let Some(place) = &mut self.crash else {
+        let Some(crash_point) = &mut self.crash else {
             return false;
         };
-        if !place.count(output, early) {
+        if !crash_point.count(output, early) {
             return false;
         }
-        let place = place.clone();
+        let crash_point = crash_point.clone();
         self.crashing = Some(PendingCrash {
-            place,
+            crash_point,
             last_response,
         });
         true
     }
 
-    /// Counts the *frame* (a batch of writes to disk) that was last handed to the disk towards the
-    /// requested crash, if it matches. `after` says if the frame is about to be written, or has
-    /// just become durable. Returns whether the node should crash now.
+    /// Counts the frame that was last handed to the disk towards the requested crash, if that frame
+    /// matches the request. `after` says if it is about to be written, or has just become durable.
+    /// Returns whether the node should crash now.
     pub(super) fn count_frame(&mut self, after: CrashAfter) -> bool {
         let (early, last_response) = (false, None);
         self.frame_matches_crash && self.count_output(after, early, last_response)
@@ -176,8 +179,8 @@ impl MachineHost {
     pub(super) fn matches_crash(&self, frame: &[BoxValue]) -> bool {
         let records = frame.iter();
         let mut records = records.flat_map(|persist| (self.service.kind.records_of)(&**persist));
-        let place = self.crash.as_ref();
-        place.is_some_and(|place| records.any(|record| place.matches(record)))
+        let crash_point = self.crash.as_ref();
+        crash_point.is_some_and(|crash_point| records.any(|record| crash_point.matches(record)))
     }
 
     /// Ends the process like a crash, once the kernel has the messages to peers and the last
@@ -191,8 +194,8 @@ impl MachineHost {
             self.peers.drained().await;
         };
         let _ = timeout(LAST_OUTPUT_LIMIT, drained).await;
-        let (node, place) = (self.node, crash.place);
-        let mark = format!("{node} crashes after {place}, as it was asked");
+        let (node, crash_point) = (self.node, crash.crash_point);
+        let mark = format!("{node} crashes after {crash_point}, as it was asked");
         // The end of the trace may be missing, as after any crash.
         let _ = self.recorder.crash(&mark);
         process::crash(&mark)
@@ -215,7 +218,7 @@ impl MachineHost {
         if self.mutant == Some(Mutant::OutputsReordered) {
             leaving.reverse();
         }
-        let outputs = leaving.iter().map(|left| left.output.fingerprint());
+        let outputs = leaving.iter().map(|it| it.output.fingerprint());
         self.recorder.leaves(outputs);
         self.recorder.flush()?;
         Ok(leaving)
@@ -225,7 +228,7 @@ impl MachineHost {
     /// through `self.reliable`, which numbers it, and resends it until it is acknowledged.
     fn send(&mut self, to: NodeId, message: &dyn AnyValue, session: Option<u64>) {
         let Some(links) = &mut self.reliable else {
-            return self.send_frame(to, message.write(framing::open()), session);
+            return self.send_encoded(to, message.write(framing::open()), session);
         };
         match message.write(Vec::new()) {
             Ok(bytes) => links.send(to, bytes),
@@ -239,15 +242,15 @@ impl MachineHost {
             return;
         };
         for (to, packet) in links.take_packets(Instant::now()) {
-            self.send_frame(to, Ok([framing::open(), packet].concat()), None);
+            self.send_encoded(to, Ok([framing::open(), packet].concat()), None);
         }
     }
 
-    /// Completes the header of an encoded message, and queues it for a peer. Here, `frame` is that
-    /// message with room for the header, from [`framing::open`].
-    fn send_frame(&self, to: NodeId, frame: postcard::Result<Vec<u8>>, session: Option<u64>) {
-        match frame.map_err(FrameError::from).and_then(framing::seal) {
-            Ok(frame) => self.peers.send(to, session, frame),
+    /// Completes the header of an encoded message, and queues it for a peer. `encoded` must begin
+    /// with room for that header, from [`framing::open`].
+    fn send_encoded(&self, to: NodeId, encoded: postcard::Result<Vec<u8>>, session: Option<u64>) {
+        match encoded.map_err(FrameError::from).and_then(framing::seal) {
+            Ok(sealed) => self.peers.send(to, session, sealed),
             Err(error) => tracing::error!(%to, %error, "a message could not be sent"),
         }
     }

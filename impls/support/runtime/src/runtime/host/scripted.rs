@@ -3,6 +3,11 @@
 //! reaches its disk before the harness says so, and its messages go to the harness instead of its
 //! peers. Everything else works as usual.
 //!
+//! `tribunal replay` uses this to repeat a counterexample on real processes. Each order is a line
+//! of JSON on standard input, a `ScriptedOrder`. The node takes that step, and prints a
+//! `ScriptedReply` with the hashes of its state and its outputs. The harness compares those with
+//! the model's.
+//!
 //! A *persist* is a request to write records, and a *frame* is a batch of persists that is synced
 //! together. The *gate* holds persists, and the outputs that wait for them. A *free choice* is a
 //! node's pick among a few cases, such as a vote; an order gives the cases to take.
@@ -19,7 +24,7 @@ use super::{MachineHost, Outgoing};
 use crate::runtime::NodeError;
 use crate::untyped::{DynDurable, DynInput};
 
-/// One line from the harness.
+/// One step that the harness orders.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptedInput {
     /// The event that happens to the node. Afterwards, persists are completed one by one, until
@@ -50,13 +55,14 @@ pub struct ScriptedOrder {
     pub chosen: Vec<u8>,
 }
 
-/// A [`ScriptedResult`], and whether the node has gone beyond its order.
+/// A [`ScriptedResult`], with a note on the free choices.
 #[doc(hidden)] // for the program
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptedReply {
     #[serde(flatten)]
     pub result: ScriptedResult,
-    /// True if the node reached a free choice without a given case, and took the first case.
+    /// True if the node reached a free choice without a given case, and took the first case. The
+    /// model waits at that choice, so the node is then ahead of it.
     #[serde(default)]
     pub is_ahead: bool,
 }
@@ -83,31 +89,35 @@ pub(in crate::runtime) fn read_input() -> io::Result<Option<ScriptedOrder>> {
 
 impl MachineHost {
     /// Follows orders until there are no more, or until the disk fails. The node has just started,
-    /// and found the data of `disk`.
+    /// and found the data of `disk`. This copy in memory follows the real disk, so that each reply
+    /// can have its hash.
     pub(in crate::runtime) async fn follow(
         mut self,
         first: ScriptedInput,
         mut disk: Box<dyn DynDurable>,
     ) -> Result<(), NodeError> {
+        // From here on, `capture` collects the outputs instead of letting them leave.
         self.captured = Some(Vec::new());
         let mut input = Some(first);
         while let Some(ScriptedInput { turn, message }) = input {
             self.clock.frozen = Some(Clock(turn.clock));
-            let goes_on = !matches!(turn.event, Event::Crash { .. });
+            let is_crash = matches!(turn.event, Event::Crash { .. });
             self.apply_event(turn.event, &message, &mut *disk).await?;
-            // Complete persists until as many are pending as in the model.
-            while goes_on && self.gate.waiting() > turn.pending {
+            // The model may complete persists within the step that requests them. So complete them
+            // here too, until as many are pending as in the model.
+            while !is_crash && self.gate.waiting() > turn.pending {
                 self.complete_frame(1, &mut *disk).await?;
             }
             self.flush_outputs()?;
+
             let result = ScriptedResult {
                 state: self.machine.state_hash(),
                 disk: hash_of(disk.durable()),
                 left: self.captured.replace(Vec::new()).unwrap_or_default(),
             };
             let is_ahead = self.choices.has_run_out;
-            let done = ScriptedReply { result, is_ahead };
-            let mut line = serde_json::to_vec(&done).map_err(io::Error::from)?;
+            let reply = ScriptedReply { result, is_ahead };
+            let mut line = serde_json::to_vec(&reply).map_err(io::Error::from)?;
             line.push(b'\n');
             io::stdout().write_all(&line)?;
 
@@ -126,11 +136,11 @@ impl MachineHost {
         message: &[u8],
         disk: &mut dyn DynDurable,
     ) -> Result<(), NodeError> {
-        let unknown = |error: postcard::Error| io::Error::other(error);
+        let undecodable = |error: postcard::Error| io::Error::other(error);
         match event {
             Event::Start | Event::Tick | Event::Halt => {}
             Event::Message { from, .. } => {
-                let message = (self.service.kind.read_message)(message).map_err(unknown)?;
+                let message = (self.service.kind.read_message)(message).map_err(undecodable)?;
                 self.step(DynInput::Message { from, message });
             }
             Event::Link { peer, up } => {
@@ -146,7 +156,7 @@ impl MachineHost {
             }
             Event::Request { id, request } => {
                 let (id, request) = (RequestId(id), (self.service.kind.read_request)(&request));
-                let request = request.map_err(unknown)?;
+                let request = request.map_err(undecodable)?;
                 self.step(DynInput::Request { id, request });
             }
             Event::Persist(count) => self.complete_frame(count, disk).await?,
@@ -157,6 +167,7 @@ impl MachineHost {
         Ok(())
     }
 
+    /// Makes the oldest `count` pending persists durable, without telling the state machine.
     async fn write_frame(
         &mut self,
         count: usize,
@@ -166,8 +177,8 @@ impl MachineHost {
             && let Some(frame) = self.gate.take_frame(count)
         {
             for persist in &frame {
-                // Update `disk` with what a restart would decode. The encoding of a list begins
-                // with its length, here 1.
+                // Update `disk` with what a restart would decode. `read_persists` takes an encoded
+                // list, which begins with its length. So append the persist to the byte 1.
                 let list_of_one = persist.write(vec![1]);
                 let read = list_of_one.and_then(|bytes| disk.read_persists(&bytes));
                 read.map_err(io::Error::other)?;
@@ -178,6 +189,7 @@ impl MachineHost {
         Ok(())
     }
 
+    /// Like `write_frame`, and then tells the state machine that the persists are durable.
     async fn complete_frame(
         &mut self,
         count: usize,

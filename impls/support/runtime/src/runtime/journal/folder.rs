@@ -1,7 +1,16 @@
-//! A node's data folder: its owner, its lock, and atomic replacement of files.
+//! The folder in which a server keeps its journal, its checkpoints and a few small files. This
+//! module protects it against three accidents:
 //!
-//! Each file is a series of *frames*: pieces of data with a checksum and a sequence number. The
-//! first frame is the *preamble*, and has the sequence number 0.
+//! - Two processes use the folder at once. So the folder is locked.
+//! - A node starts on the data of another node or cluster. So the files name their *owner*.
+//! - A crash leaves a file half replaced. So a new file is written under another name, and renamed.
+//!
+//! All files have this form, except those for bulk data, which hold only raw bytes. A *frame* is a
+//! piece of data with a checksum and a sequence number.
+//!
+//! ```text
+//! "TRIBUNAL" | layout version | frame 0, the preamble: kind of file, owner, number | more frames
+//! ```
 
 use std::io::{self, ErrorKind};
 use std::path::{self, Path, PathBuf};
@@ -19,9 +28,9 @@ use crate::untyped::{self, MachineType};
 
 /// The version of the file formats. Later versions are refused.
 ///
-/// In layout 1, a checkpoint's name had the same number as the only journal after it. Also, every
-/// snapshot was written in full, and never as a *recipe* that says how to compute it from the log.
-/// That is a special case of layout 2, and is read in the same way.
+/// Layout 1 needs no code of its own, because its files are a special case of layout 2. In layout
+/// 1, a checkpoint's name had the same number as the only journal after it. Also, every snapshot
+/// was written in full, and never as a recipe that says how to compute it from the log.
 const LAYOUT: u32 = 2;
 
 /// The size of the pieces in which a long file is synced. A single large sync would hold up the
@@ -29,6 +38,9 @@ const LAYOUT: u32 = 2;
 const PIECE_BYTES: usize = 1 << 20;
 
 const MAGIC: [u8; 8] = *b"TRIBUNAL";
+
+/// The sequence number of the frame that holds the preamble.
+const PREAMBLE_SEQUENCE: u64 = 0;
 
 /// The owner of a data folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,10 +61,15 @@ impl Identity {
         Identity::with_kind(untyped::machine_type::<M>(), cluster, node)
     }
 
-    pub(in crate::runtime) fn with_kind(kind: &MachineType, cluster: &str, node: NodeId) -> Self {
+    /// Like `new`, for a state machine whose type is known only at run time.
+    pub(in crate::runtime) fn with_kind(
+        machine: &MachineType,
+        cluster: &str,
+        node: NodeId,
+    ) -> Self {
         Identity {
-            machine: kind.name.to_owned(),
-            format: kind.format,
+            machine: machine.name.to_owned(),
+            format: machine.format,
             cluster: cluster.to_owned(),
             node,
         }
@@ -71,7 +88,8 @@ pub(in crate::runtime) struct DataFolder {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     identity: Identity,
-    /// The parent folders in which this start created a folder on the way to this one.
+    /// The parent of each folder that `open` had to create. If it created `a/b` and `a/b/data`,
+    /// these are `a` and `a/b`. Their sync must not fail; see `sync_above`.
     created_in: Vec<PathBuf>,
     /// The seeded bug of the runtime, if any.
     mutant: Option<Mutant>,
@@ -119,7 +137,8 @@ impl DataFolder {
         bytes.map_err(JournalError::io("read", &path))
     }
 
-    /// Reads a file, and checks that its preamble has this kind and the folder's owner.
+    /// Reads the file `name`, and checks that its preamble has the folder's owner and this `kind`
+    /// of file, such as a journal or a checkpoint.
     pub(super) fn read_checked(&self, kind: &str, name: &str) -> Result<CheckedFile, JournalError> {
         let (path, bytes) = (self.path(name), self.read(name)?);
         let damaged = |offset: usize, why: &str| JournalError::damaged(&path, offset, why);
@@ -135,14 +154,17 @@ impl DataFolder {
             let found = format!("files of layout {layout}, not 1 to {LAYOUT}");
             return Err(JournalError::foreign(&path, found));
         }
+
         // The preamble follows the magic bytes and the four bytes of the layout.
-        let preamble = MAGIC.len() + 4;
-        let FrameRead::Frame { payload, end } = frames::read_at(&bytes, preamble, 0) else {
-            return Err(damaged(preamble, "the file's preamble is broken"));
+        let preamble_at = MAGIC.len() + 4;
+        let preamble = frames::read_at(&bytes, preamble_at, PREAMBLE_SEQUENCE);
+        let FrameRead::Frame { payload, end } = preamble else {
+            return Err(damaged(preamble_at, "the file's preamble is broken"));
         };
         let parsed = postcard::from_bytes::<(String, Identity, u64)>(payload);
         let (found_kind, owner, number) =
-            parsed.map_err(|_| damaged(preamble, "its preamble is unknown"))?;
+            parsed.map_err(|_| damaged(preamble_at, "its preamble is unknown"))?;
+
         if owner != self.identity {
             let found = format!(
                 "data of {owner}, not of {}; give each node its own --data, and a new one an empty folder",
@@ -152,7 +174,7 @@ impl DataFolder {
         }
         if found_kind != kind {
             let why = format!("it is a {found_kind}, not a {kind}");
-            return Err(damaged(preamble, &why));
+            return Err(damaged(preamble_at, &why));
         }
         Ok(CheckedFile {
             path,
@@ -162,12 +184,16 @@ impl DataFolder {
         })
     }
 
-    /// Encodes the preamble with which every file begins: its kind, its owner, and a number. The
-    /// number is the sequence number of the next frame. The file `incarnation` has no further
-    /// frame, and uses the number to count the node's starts.
+    /// Encodes the beginning of a file, up to the end of its preamble.
+    ///
+    /// `number` is the sequence number of the next frame. The one exception is the file
+    /// `incarnation`, which has no further frame, and uses the number to count the node's starts.
     pub(super) fn preamble(&self, kind: &str, number: u64) -> Vec<u8> {
         let payload = postcard::to_allocvec(&(kind, &self.identity, number));
-        let frame = frames::encode(0, &payload.expect("a preamble is plain data"));
+        let frame = frames::encode(
+            PREAMBLE_SEQUENCE,
+            &payload.expect("a preamble is plain data"),
+        );
         [&MAGIC[..], &LAYOUT.to_le_bytes(), &frame].concat()
     }
 
@@ -197,7 +223,9 @@ impl DataFolder {
         if !self.names()?.iter().any(|found| found == name) {
             return Ok(None);
         }
-        let file = self.read_checked(name, name)?;
+        // Such a file is the only one of its kind, and the kind has the file's name.
+        let kind = name;
+        let file = self.read_checked(kind, name)?;
         let value = postcard::from_bytes(file.only_frame()?);
         value
             .map_err(|_| file.damaged("its content is unknown"))
@@ -226,6 +254,7 @@ impl DataFolder {
         removed.map_err(JournalError::io("remove", &path))
     }
 
+    /// Makes the creations, renames and removals of files in the folder durable.
     pub(super) fn sync(&self) -> Result<(), JournalError> {
         let synced = self.disk.sync_folder(&self.path);
         synced.map_err(JournalError::io("sync", &self.path))
@@ -234,20 +263,23 @@ impl DataFolder {
     /// Makes the names of the folder and of all folders above it durable. An earlier start may have
     /// created them, but ended before it synced them.
     ///
-    /// The sync of a folder above may fail because the node may not write there. Then no earlier
-    /// start can have created anything there, so the failure is ignored, unless this start has
-    /// created something there.
+    /// The sync of a folder far above, such as `/home`, may fail because the node has no right to
+    /// write there. That failure is harmless, because no start of the node can then have created
+    /// anything there. So it is ignored, unless this start has in fact created something there.
     pub(super) fn sync_above(&self) -> Result<(), JournalError> {
         for folder in self.path.ancestors().skip(1) {
-            if let Err(error) = self.disk.sync_folder(folder)
-                && (self.created_in.iter().any(|in_it| in_it == folder) || !is_not_ours(&error))
-            {
+            let Err(error) = self.disk.sync_folder(folder) else {
+                continue;
+            };
+            let has_created_here = self.created_in.iter().any(|parent| parent == folder);
+            if has_created_here || !is_unwritable(&error) {
                 return Err(JournalError::io("sync", folder)(error));
             }
         }
         Ok(())
     }
 
+    /// Opens a file for appending.
     pub(super) fn append(&self, name: &str) -> Result<Box<dyn DiskFile>, JournalError> {
         let path = self.path(name);
         let file = self.disk.append(&path);
@@ -271,7 +303,7 @@ fn create_all(disk: &dyn Disk, path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns whether the error means that the node cannot have created anything in the folder.
-fn is_not_ours(error: &io::Error) -> bool {
+fn is_unwritable(error: &io::Error) -> bool {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
     // Some read-only file systems report EINVAL for a sync.
     [PermissionDenied, ReadOnlyFilesystem, InvalidInput].contains(&error.kind())
@@ -284,9 +316,9 @@ pub(super) const TEMPORARY: &str = ".tmp";
 pub(super) struct CheckedFile {
     pub path: PathBuf,
     pub bytes: Vec<u8>,
-    /// The number in the preamble.
+    /// The number in the preamble; see `DataFolder::preamble`.
     pub number: u64,
-    /// The end of the preamble.
+    /// The offset in `bytes` at which the frames after the preamble start.
     pub start: usize,
 }
 

@@ -1,8 +1,18 @@
-//! An open journal, without the types of its state machine.
+//! The write-ahead log of a server, the *journal*: its recovery at a start, and its appends.
+//! `Journal` wraps this code, and adds the types of a state machine.
 //!
-//! A *frame* is a batch of records that is synced together; frames are numbered from 1. A
-//! *checkpoint* holds the state that all earlier files have built, and replaces them. *Bulk data*
-//! is kept in a side file, where it may be damaged. A *mutant* is a seeded bug of the runtime.
+//! A state machine asks for a *persist*, a list of records that must become durable together.
+//! `append` writes several persists as one *frame*, with one sync. Frames are numbered from 1. A
+//! data folder has these files, and the number in a name is its *generation*:
+//!
+//! ```text
+//! checkpoint-0007   the state that all earlier files had built, which it replaces
+//! journal-0008      a header (the preamble), and the frames since then
+//! bulk-0008         the side file: bulk data of these frames, which the protocol can repair
+//! incarnation       the number of the node's starts
+//! ```
+//!
+//! A *mutant* is a seeded bug of this runtime, and is off in normal use.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,19 +32,23 @@ use crate::untyped::{AnyValue, DynDurable, MachineType};
 
 pub(in crate::runtime) struct DynJournal {
     pub folder: Arc<DataFolder>,
+    /// The operations on the state machine's types, which this code does not know.
     kind: &'static MachineType,
-    /// The number in the name of the current journal file.
+    /// The generation of the current journal file.
     generation: u64,
     /// The number of the next frame.
     sequence: u64,
+    /// The current journal file, and its path for errors.
     file: Box<dyn DiskFile>,
     path: PathBuf,
     side_file: SideFile,
     /// The number of bytes written since the latest checkpoint began, including bulk data.
     bytes: u64,
-    /// The size above which the next checkpoint is due; `None` while a checkpoint is being written.
+    /// The value of `bytes` above which the next checkpoint is due; `None` while a checkpoint is
+    /// being written. See `checkpoint_threshold`.
     bytes_max: Option<u64>,
     settings: JournalSettings,
+    /// The findings of this start's recovery.
     pub recovery: Recovery,
 }
 
@@ -57,33 +71,34 @@ impl DynJournal {
                 let gone = "the node was started before, but its journal is missing";
                 return Err(JournalError::damaged(path, 0, gone));
             }
-            // The file has only its header (the preamble), which says that the first frame is
-            // number 1.
+            // The file has only its preamble, which says that the first frame is number 1.
             folder.replace(&file_name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
             listing = FolderListing::list(&folder, path)?;
         }
 
-        let mut memory = (kind.new_memory)();
-        let scan = read_folder(&folder, &listing, &mut *memory)?;
+        // Apply the checkpoint and all later frames. `last` describes the newest journal file.
+        let mut durable = (kind.new_memory)();
+        let scan = read_folder(&folder, &listing, &mut *durable)?;
         let last = scan.last;
         if incarnation.is_none() && (last.generation > 0 || scan.frames > 0) {
             let why = "the node has written data before, but the number of its starts is missing";
             return Err(JournalError::damaged(&folder.path(INCARNATION), 0, why));
         }
 
-        // The folder's existing files were not changed before this line. From here on, it belongs
-        // to this node.
+        // So far, no existing file has been changed, so a refused folder stays as it was. Now
+        // repair the end of the journal: a crash may have left a torn frame there.
         let name = file_name(JOURNAL, last.generation);
         let path = folder.path(&name);
         let mut file = folder.append(&name)?;
-        let keeps = settings.mutant == Some(Mutant::TornTailKept);
-        if last.torn_bytes > 0 && !keeps {
+        let keeps_torn_tail = settings.mutant == Some(Mutant::TornTailKept);
+        if last.torn_bytes > 0 && !keeps_torn_tail {
             file.cut(last.end).map_err(JournalError::io("cut", &path))?;
         }
-        // Write the last frame again. If its sync failed earlier, its pages are clean but not on
-        // the disk, and the next sync would skip them.
-        let again = file.rewrite(last.end - last.last_frame.len() as u64, &last.last_frame);
-        again.map_err(JournalError::io("write", &path))?;
+        // Write the last frame again. Its sync may have failed in the previous process. Linux then
+        // keeps the pages in its cache but marks them as clean. So recovery has read a frame that
+        // is not on the disk, and the next sync would skip it.
+        let rewritten = file.rewrite(last.end - last.last_frame.len() as u64, &last.last_frame);
+        rewritten.map_err(JournalError::io("write", &path))?;
 
         let mut journal = DynJournal {
             side_file: SideFile::open(&folder, last.generation, last.bulk_length)?,
@@ -94,9 +109,7 @@ impl DynJournal {
             file,
             path,
             bytes: scan.journals_length,
-            // Let the journal grow at least as long as the checkpoint, so that a large state is not
-            // rewritten after every few records.
-            bytes_max: Some(settings.checkpoint_bytes.max(scan.checkpoint_length)),
+            bytes_max: Some(checkpoint_threshold(&settings, scan.checkpoint_length)),
             settings,
             recovery: Recovery {
                 incarnation: match (incarnation, settings.mutant) {
@@ -108,7 +121,7 @@ impl DynJournal {
             },
         };
         journal.finish_recovery(&listing)?;
-        Ok((journal, memory))
+        Ok((journal, durable))
     }
 
     /// Returns whether the node has never written a record.
@@ -116,7 +129,10 @@ impl DynJournal {
         self.sequence == 1
     }
 
-    /// Syncs the data that recovery trusted, deletes unused files, and counts the start.
+    /// Syncs the data that recovery has read, deletes unused files, and counts the start.
+    ///
+    /// The previous process may have been killed before a sync, so that data may be only in the
+    /// page cache. The node is about to act on it, and a power failure must not take it back.
     fn finish_recovery(&mut self, listing: &FolderListing) -> Result<(), JournalError> {
         let synced = self.file.sync();
         synced.map_err(JournalError::io("sync", &self.path))?;
@@ -126,7 +142,8 @@ impl DynJournal {
             let synced = self.folder.append(&checkpoint)?.sync();
             synced.map_err(JournalError::io("sync", &path))?;
         }
-        // The replacement's name must be durable before the old files go, or both could disappear.
+        // The checkpoint's name must be durable before the files that it replaces are deleted.
+        // Otherwise a power failure could lose both.
         self.folder.sync()?;
         for superfluous in listing.stale_files() {
             self.folder.remove(&superfluous)?;
@@ -144,15 +161,16 @@ impl DynJournal {
 
     /// Writes the persists as one frame, and syncs it.
     pub fn append(&mut self, persists: &[&dyn AnyValue]) -> Result<(), JournalError> {
-        let write = || {
+        let encode = || {
             // Encode the persists as a list of lists of records, which begins with its length.
             let length = postcard::to_extend(&persists.len(), Vec::new());
             let bytes = persists.iter().fold(length, |bytes, it| it.write(bytes?));
             check_size(&self.path, bytes)
         };
-        // While `write` runs, each `Bulk` value puts its bytes into a thread-local buffer, which
-        // `write_bulk` returns.
-        let (payload, bulk) = write_bulk(self.side_file.length, write);
+        // While `encode` runs, each `Bulk` value in a record puts its bytes into a thread-local
+        // buffer, which `write_bulk` returns. The payload only refers to their place in the side
+        // file.
+        let (payload, bulk) = write_bulk(self.side_file.length, encode);
         let payload = payload?;
         // The bulk data must be durable before the frame that refers to it.
         self.side_file.append(&self.folder, &bulk)?;
@@ -174,7 +192,8 @@ impl DynJournal {
     }
 
     /// Switches to a new journal file, and returns the checkpoint that is to replace all earlier
-    /// files.
+    /// files. After `journal-0008`, appends go to `journal-0010`, while the caller writes
+    /// `checkpoint-0009` and then calls `end_checkpoint`.
     pub fn begin_checkpoint(&mut self) -> Result<Checkpoint, JournalError> {
         let folder = &self.folder;
         let checkpoint = Checkpoint {
@@ -198,8 +217,15 @@ impl DynJournal {
 
     /// Records that the checkpoint was written, with this length.
     pub fn end_checkpoint(&mut self, length: u64) {
-        self.bytes_max = Some(self.settings.checkpoint_bytes.max(length));
+        self.bytes_max = Some(checkpoint_threshold(&self.settings, length));
     }
+}
+
+/// Returns the size that the journal may reach before the next checkpoint. The journal may grow at
+/// least as long as the last checkpoint, so that a large state is not rewritten after every few
+/// records.
+fn checkpoint_threshold(settings: &JournalSettings, checkpoint_length: u64) -> u64 {
+    settings.checkpoint_bytes.max(checkpoint_length)
 }
 
 /// Returns the encoded bytes, unless the encoding failed or is too long for one frame.

@@ -35,13 +35,16 @@ use crate::untyped::DynDurable;
 /// The result of reading the newest checkpoint and the journals after it.
 #[derive(Default)]
 pub(super) struct FolderScan {
-    /// The length of the checkpoint, and below that of all journals, in bytes and with their bulk
-    /// data. From these, the node decides when its next checkpoint is due.
+    /// The bytes of the checkpoint, with its bulk data. From this and `journals_length`, the node
+    /// decides when its next checkpoint is due.
     pub(super) checkpoint_length: u64,
+    /// The bytes of all journals, with their bulk data.
     pub(super) journals_length: u64,
-    /// The number of the next frame.
+    /// The sequence number of the next frame.
     pub(super) sequence: u64,
+    /// The number of frames that were read from the journals.
     pub(super) frames: u64,
+    /// The end of the newest journal, at which the node continues to write.
     pub(super) last: JournalEnd,
 }
 
@@ -51,6 +54,7 @@ pub(super) struct JournalEnd {
     pub(super) generation: u64,
     /// The position at which the journal's complete frames end.
     pub(super) end: u64,
+    /// The number of bytes after `end`, which an interrupted write has left.
     pub(super) torn_bytes: u64,
     /// The bytes of the last complete frame. A start writes them again, in case their sync had
     /// failed.
@@ -80,7 +84,7 @@ pub(super) fn read_folder(
     }
 
     let journals = listing.current_journals();
-    let Some(&last) = journals.last() else {
+    let Some(&newest) = journals.last() else {
         // For the error, name the journal that the current layout would have.
         let path = folder.path(&file_name(JOURNAL, checkpoint + 1));
         return Err(JournalError::damaged(
@@ -96,7 +100,7 @@ pub(super) fn read_folder(
             read_journal(folder, generation, durable, &mut scan)
         })?;
         // Only the last journal can have been interrupted by a crash.
-        if generation != last && end.torn_bytes > 0 {
+        if generation != newest && end.torn_bytes > 0 {
             let path = folder.path(&file_name(JOURNAL, generation));
             let why = "its last frame is incomplete, but another journal follows";
             return Err(JournalError::damaged(&path, end.end as usize, why));
@@ -123,9 +127,8 @@ fn read_checkpoint(
     scan: &mut FolderScan,
 ) -> Result<u64, JournalError> {
     let file = folder.read_checked(CHECKPOINT, &file_name(CHECKPOINT, generation))?;
-    // This fails if the content is in an unknown format.
-    let known = durable.read_durable(file.only_frame()?);
-    known.map_err(|error| undecodable(&file.path, file.start, &error))?;
+    let decoded = durable.read_durable(file.only_frame()?);
+    decoded.map_err(|error| undecodable(&file.path, file.start, &error))?;
 
     // The number in a checkpoint's header is the sequence number of the next frame.
     scan.sequence = file.number;
@@ -152,8 +155,8 @@ fn read_journal(
     loop {
         match frames::read_at(&file.bytes, at, scan.sequence) {
             FrameRead::Frame { payload, end } => {
-                let known = durable.read_persists(payload);
-                known.map_err(|error| undecodable(&file.path, at, &error))?;
+                let decoded = durable.read_persists(payload);
+                decoded.map_err(|error| undecodable(&file.path, at, &error))?;
                 scan.sequence += 1;
                 scan.frames += 1;
                 (last_frame_at, at) = (at, end);
@@ -169,6 +172,7 @@ fn read_journal(
         end: at as u64,
         torn_bytes: (file.bytes.len() - at) as u64,
         last_frame: file.bytes[last_frame_at..at].to_vec(),
+        // The caller fills this in.
         bulk_length: 0,
     })
 }
@@ -187,7 +191,7 @@ impl FolderListing {
     /// Lists the folder. Fails if it has an unknown file, because it is then not a data folder, and
     /// must not be changed. `path` is the folder's name for that error.
     pub(super) fn list(folder: &DataFolder, path: &Path) -> Result<Self, JournalError> {
-        let mut found = FolderListing::default();
+        let mut listing = FolderListing::default();
         for name in folder.names()? {
             let final_name = name.strip_suffix(TEMPORARY).unwrap_or(&name);
             let numbered = [JOURNAL, CHECKPOINT, BULK].into_iter().find_map(|kind| {
@@ -200,16 +204,19 @@ impl FolderListing {
                     let found = format!("`{}`, which is not a file of a node", file.display());
                     return Err(JournalError::foreign(path, found));
                 }
-                _ if final_name != name => found.temporary.push(name),
-                Some(numbered) => found.numbered.push(numbered),
-                None => found.has_incarnation |= final_name == INCARNATION,
+                _ if final_name != name => listing.temporary.push(name),
+                Some(numbered) => listing.numbered.push(numbered),
+                None => listing.has_incarnation |= final_name == INCARNATION,
             }
         }
-        Ok(found)
+        Ok(listing)
     }
 
     pub(super) fn generations(&self, kind: &'static str) -> impl Iterator<Item = u64> {
-        let files = self.numbered.iter().filter(move |file| file.0 == kind);
+        let files = self
+            .numbered
+            .iter()
+            .filter(move |(file_kind, _)| *file_kind == kind);
         files.map(|(_, generation)| *generation)
     }
 
@@ -245,7 +252,10 @@ impl FolderListing {
         let is_stale = move |generation: u64| {
             generation < checkpoint || (generation > checkpoint && !self.has(JOURNAL, generation))
         };
-        let stale = self.numbered.iter().filter(move |file| is_stale(file.1));
+        let stale = self
+            .numbered
+            .iter()
+            .filter(move |(_, generation)| is_stale(*generation));
         let named = stale.map(|(kind, generation)| file_name(kind, *generation));
         named.chain(self.temporary.iter().cloned())
     }

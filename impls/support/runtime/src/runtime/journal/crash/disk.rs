@@ -1,6 +1,15 @@
 //! A simulated POSIX disk for the journal's crash tests. It tracks which data is visible, which is
 //! durable, and which may or may not survive a crash.
 //!
+//! The journal under test works on a `Handle`, which implements its trait `Disk`, and on
+//! `OpenFile`s. Both change the `State` of one shared `Simulated` disk. After each operation, that
+//! disk saves a `Moment`: a copy of its state, with the promises that the node has made so far. The
+//! type `T` holds those promises, such as the writes that it has acknowledged.
+//!
+//! Nothing crashes in this file. The test (`explore.rs`) later goes through the moments, recovers
+//! from each disk that a crash could leave there, and checks that the promises were kept. A crash
+//! has these effects:
+//!
 //! | change since the last sync | after a crash |
 //! |---|---|
 //! | sectors written | each is old or new, in any combination; one that was never written reads as zeros |
@@ -56,9 +65,10 @@ pub(super) struct Simulated<T> {
 #[derive(Debug)]
 struct Inner<T> {
     state: State,
+    /// The promises that the node has made so far.
     said: T,
     moments: Vec<Moment<T>>,
-    /// The number of operations so far.
+    /// The number of operations so far. Only changes and syncs count; reads do not.
     operations: usize,
     /// The number of the operation that is to fail, and the way in which it fails.
     failing: Option<(usize, Failure)>,
@@ -110,14 +120,13 @@ impl State {
     }
 
     /// The folder that holds a path, and the path's name in it.
-    fn place(&mut self, path: &Path) -> io::Result<(&mut Folder, String)> {
+    fn parent_and_name(&mut self, path: &Path) -> io::Result<(&mut Folder, String)> {
         let name = path.file_name().ok_or(ErrorKind::InvalidInput)?;
         let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
         Ok((self.folder(parent)?, name.to_string_lossy().into_owned()))
     }
 
-    /// Returns an unused inode number.
-    fn fresh(&self) -> Inode {
+    fn unused_inode(&self) -> Inode {
         let files = self.files.keys().copied();
         files
             .chain(self.folders.keys().copied())
@@ -167,7 +176,7 @@ impl<T: Clone> Simulated<T> {
     pub(super) fn say(&self, said: T) {
         let mut inner = self.lock();
         inner.said = said;
-        inner.remember();
+        inner.save_moment();
     }
 
     /// Every state so far, in order.
@@ -183,7 +192,7 @@ impl<T: Clone> Simulated<T> {
 }
 
 impl<T: Clone> Inner<T> {
-    fn remember(&mut self) {
+    fn save_moment(&mut self) {
         self.moments.push(Moment {
             state: self.state.clone(),
             said: self.said.clone(),
@@ -212,13 +221,13 @@ impl<T: Clone> Inner<T> {
             }
             _ => operation(&mut self.state),
         };
-        self.remember();
+        self.save_moment();
         result
     }
 }
 
 /// The partial effect of an operation that fails without changing anything.
-fn nothing(_: &mut State, _: Failure) {}
+fn no_effect(_: &mut State, _: Failure) {}
 
 impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
     fn is_folder(&self, path: &Path) -> bool {
@@ -227,8 +236,8 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
         let make = |state: &mut State| {
-            let inode = state.fresh();
-            let (parent, name) = state.place(path)?;
+            let inode = state.unused_inode();
+            let (parent, name) = state.parent_and_name(path)?;
             if parent.visible.contains_key(&name) {
                 return Err(ErrorKind::AlreadyExists.into());
             }
@@ -236,7 +245,7 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
             state.folders.insert(inode, Folder::default());
             Ok(())
         };
-        self.0.lock().operate(make, nothing)
+        self.0.lock().operate(make, no_effect)
     }
 
     fn lock(&self, _: &Path) -> io::Result<Option<FolderLock>> {
@@ -277,18 +286,19 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
                 file.cut(0);
                 return state.find(path);
             }
-            let inode = state.fresh();
-            let (parent, name) = state.place(path)?;
+            let inode = state.unused_inode();
+            let (parent, name) = state.parent_and_name(path)?;
             parent.change(Change::Made(name, inode));
             state.files.insert(inode, File::default());
             Ok(inode)
         };
-        let inode = self.0.lock().operate(make, nothing)?;
+        let inode = self.0.lock().operate(make, no_effect)?;
         Ok(self.open(inode))
     }
 
     fn append(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let mut inner = self.0.lock();
+        // Fail unless the path names a file.
         inner.state.file(path)?;
         let inode = inner.state.find(path)?;
         drop(inner);
@@ -299,22 +309,22 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
         let rename = |state: &mut State| {
             // The journal renames files only within one folder.
             let inode = state.find(from)?;
-            let (_, from) = state.place(from)?;
-            let (folder, to) = state.place(to)?;
+            let (_, from) = state.parent_and_name(from)?;
+            let (folder, to) = state.parent_and_name(to)?;
             folder.change(Change::Moved(from, to, inode));
             Ok(())
         };
-        self.0.lock().operate(rename, nothing)
+        self.0.lock().operate(rename, no_effect)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let remove = |state: &mut State| {
             state.find(path)?;
-            let (folder, name) = state.place(path)?;
+            let (folder, name) = state.parent_and_name(path)?;
             folder.change(Change::Removed(name));
             Ok(())
         };
-        self.0.lock().operate(remove, nothing)
+        self.0.lock().operate(remove, no_effect)
     }
 }
 
@@ -324,7 +334,7 @@ pub(super) struct Handle<T>(pub(super) Arc<Simulated<T>>);
 
 impl<T: Clone + std::fmt::Debug + Send + 'static> Handle<T> {
     fn open(&self, inode: Inode) -> Box<dyn DiskFile> {
-        Box::new(Open {
+        Box::new(OpenFile {
             disk: Arc::clone(&self.0),
             inode,
         })
@@ -333,12 +343,12 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Handle<T> {
 
 /// An open file.
 #[derive(Debug)]
-struct Open<T> {
+struct OpenFile<T> {
     disk: Arc<Simulated<T>>,
     inode: Inode,
 }
 
-impl<T: Clone> Open<T> {
+impl<T: Clone> OpenFile<T> {
     fn operate(
         &self,
         operation: impl FnOnce(&mut File),
@@ -358,7 +368,7 @@ impl<T: Clone> Open<T> {
     }
 }
 
-impl<T: Clone + std::fmt::Debug + Send + 'static> DiskFile for Open<T> {
+impl<T: Clone + std::fmt::Debug + Send + 'static> DiskFile for OpenFile<T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let half = |file: &mut File, how| {
             if how == Failure::Enospc {

@@ -6,8 +6,11 @@
 //!   script ── every moment ──┬─ power loss: every image ──> recovery ── every moment ─┐
 //!                            └─ kill: the kernel lives ───> recovery ── every moment ─┤
 //!                                                                                     │
-//!                             recovery, and one more frame  <── power loss: every image
+//!                             recovery  <── a second power loss or kill ──────────────┘
 //! ```
+//!
+//! Each recovery starts the node, checks the recovered data, and commits some more records.
+//! `crash` and `recover` call each other to go through this tree.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -22,6 +25,9 @@ use tribunal_machine::NodeId;
 
 /// The data folder. Its path is deep enough that the folders above it must be created too.
 const DATA: &str = "/srv/nodes/n1";
+
+/// The number of crashes in a row that are explored. With 2, each recovery is crashed too.
+const CRASHES_IN_A_ROW: u8 = 2;
 
 /// One *persist*: a list of records that must reach the disk together or not at all.
 type Persist = Vec<Record>;
@@ -39,15 +45,17 @@ pub(super) enum Step {
     Restart,
 }
 
-/// The promises that a node has made to others up to some moment. Variables of this type are named
-/// `said`, and `disk.say` records them with the disk's current moment.
+/// The promises that a node has made to others up to some moment, which a recovery must keep.
+/// `disk.say` attaches them to the disk's current moment, where they are found again as
+/// `moment.said`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Exposure {
     /// Every persist that was handed to the journal, oldest first.
-    handed: Vec<Persist>,
+    appended: Vec<Persist>,
     /// The number of those persists that must survive, because an output relied on them.
-    released: usize,
-    /// The latest incarnation that others have seen.
+    acknowledged: usize,
+    /// The latest incarnation that others have seen. An *incarnation* is a count of the node's
+    /// starts.
     incarnation: u64,
 }
 
@@ -88,13 +96,18 @@ impl From<Stop> for Broken {
 
 pub(super) type Disk = Arc<Simulated<Exposure>>;
 
+/// Marks a recovery in `Explorer::explored`. It is above any real depth.
+const RECOVERY_TAG: u8 = 100;
+
 /// Explores the crashes of scripts, with the correct journal or a seeded bug.
 #[derive(Default)]
 pub(super) struct Explorer {
+    /// The seeded bug, if any.
     mutant: Option<Mutant>,
-    looked: ExploredCounts,
-    /// The cases that were already explored, each with its depth, so that none is explored twice.
-    seen: HashSet<(State, Exposure, u8)>,
+    counts: ExploredCounts,
+    /// The arguments with which `crash` and `recover` were called, so that no case is explored
+    /// twice. `recover` adds `RECOVERY_TAG` to its depth, which keeps its entries apart.
+    explored: HashSet<(State, Exposure, u8)>,
 }
 
 impl Explorer {
@@ -109,10 +122,9 @@ impl Explorer {
     pub(super) fn crashes(&mut self, script: &[Step]) -> Result<ExploredCounts, Broken> {
         let disk = self.perform(script, None)?;
         for moment in disk.moments() {
-            // With a depth of 2, the recovery from each crash is crashed too.
-            self.crash(&moment.state, &moment.said, 2)?;
+            self.crash(&moment.state, &moment.said, CRASHES_IN_A_ROW)?;
         }
-        Ok(self.looked)
+        Ok(self.counts)
     }
 
     /// Checks every crash of a script in which one operation fails, for each operation and each
@@ -125,7 +137,7 @@ impl Explorer {
                 let disk = self.perform(script, Some((failing, how)))?;
                 // Skip the early moments, which do not yet differ from the run without failures.
                 for moment in disk.moments().into_iter().skip(failing) {
-                    self.crash(&moment.state, &moment.said, 2)
+                    self.crash(&moment.state, &moment.said, CRASHES_IN_A_ROW)
                         .map_err(|broken| {
                             Broken(format!(
                                 "operation {failing} fails by {how:?}: {}",
@@ -135,10 +147,11 @@ impl Explorer {
                 }
             }
         }
-        Ok(self.looked)
+        Ok(self.counts)
     }
 
-    /// Runs a script on an empty disk, up to the first error.
+    /// Runs a script on an empty disk, up to the first error. `failing` makes the disk operation
+    /// with that number fail.
     fn perform(&self, script: &[Step], failing: Option<(usize, Failure)>) -> Result<Disk, Broken> {
         let disk = Simulated::new(State::empty(), Exposure::default());
         if let Some((operation, how)) = failing {
@@ -182,14 +195,14 @@ impl Explorer {
     fn start(&self, disk: &Disk, said: &mut Exposure) -> Result<Journal<Lists>, Stop> {
         let journal = self.open(disk)?;
         let found = journal.durable();
-        let prefixes = said.released..=said.handed.len();
+        let prefixes = said.acknowledged..=said.appended.len();
         let Some(kept) = prefixes
             .clone()
-            .find(|n| fold(&said.handed[..*n]) == *found)
+            .find(|n| fold(&said.appended[..*n]) == *found)
         else {
-            let handed = &said.handed;
+            let appended = &said.appended;
             return Err(Stop::Broken(format!(
-                "{found:?} is found, none of the prefixes {prefixes:?} of {handed:?}"
+                "{found:?} is found, none of the prefixes {prefixes:?} of {appended:?}"
             )));
         };
         let (incarnation, before) = (journal.recovery().incarnation, said.incarnation);
@@ -198,8 +211,8 @@ impl Explorer {
                 "incarnation {incarnation} starts, though {before} has spoken"
             )));
         }
-        said.handed.truncate(kept);
-        (said.released, said.incarnation) = (kept, incarnation);
+        said.appended.truncate(kept);
+        (said.acknowledged, said.incarnation) = (kept, incarnation);
         disk.say(said.clone());
         Ok(journal)
     }
@@ -212,10 +225,10 @@ impl Explorer {
         persists: &[Persist],
     ) -> Result<(), Stop> {
         // During the append, the persists may or may not survive. After it, they must.
-        said.handed.extend_from_slice(persists);
+        said.appended.extend_from_slice(persists);
         disk.say(said.clone());
         journal.append(persists)?;
-        said.released = said.handed.len();
+        said.acknowledged = said.appended.len();
         disk.say(said.clone());
         Ok(())
     }
@@ -235,7 +248,7 @@ impl Explorer {
     }
 
     /// Checks that the node starts from this disk, keeps its guarantees, and can write again.
-    pub(super) fn resumes(&self, disk: &Disk, said: &Exposure) -> Result<(), Broken> {
+    pub(super) fn check_restart(&self, disk: &Disk, said: &Exposure) -> Result<(), Broken> {
         let more = vec![vec![Record::Push(99)], vec![Record::Push(98)]];
         Ok(self.perform_on(disk, &[Step::Commit(more)], said.clone())?)
     }
@@ -248,10 +261,10 @@ impl Explorer {
         said: &Exposure,
         depth: u8,
     ) -> Result<(), Broken> {
-        if !self.seen.insert((state.clone(), said.clone(), depth)) {
+        if !self.explored.insert((state.clone(), said.clone(), depth)) {
             return Ok(());
         }
-        self.looked.crashes += 1;
+        self.counts.crashes += 1;
         for image in after_power_loss(state) {
             self.recover(image, said, depth)
                 .map_err(|broken| Broken(format!("after a power loss {}", broken.0)))?;
@@ -261,12 +274,16 @@ impl Explorer {
             .map_err(|broken| Broken(format!("after a kill {}", broken.0)))
     }
 
+    /// Restarts the node on the disk that a crash has left. If `depth` is above 1, crashes it again
+    /// at every moment of that.
     fn recover(&mut self, state: State, said: &Exposure, depth: u8) -> Result<(), Broken> {
-        // The offset of 100 keeps recoveries apart from crashes in the same set.
-        if !self.seen.insert((state.clone(), said.clone(), depth + 100)) {
+        if !self
+            .explored
+            .insert((state.clone(), said.clone(), depth + RECOVERY_TAG))
+        {
             return Ok(());
         }
-        self.looked.recoveries += 1;
+        self.counts.recoveries += 1;
         // A failed sync of a folder makes the file system read-only, and a kill does not reset
         // that.
         if state.is_read_only() {
@@ -274,7 +291,7 @@ impl Explorer {
             return Ok(());
         }
         let disk = Simulated::new(state, said.clone());
-        self.resumes(&disk, said)?;
+        self.check_restart(&disk, said)?;
         if depth > 1 {
             for moment in disk.moments() {
                 self.crash(&moment.state, &moment.said, depth - 1)
