@@ -88,7 +88,7 @@ mod long_sweeps {
             let (code, report, stderr) = json(&["check", "raft", "--bug", bug, "--seed-count=0"]);
             assert_eq!(code, 1, "{bug}: {stderr}");
 
-            // Generated searches begin only if no written search has found a violation.
+            // Generated searches begin only if no predefined search has found a violation.
             assert!(report["generated"].is_object(), "{bug}");
         }
     }

@@ -27,7 +27,7 @@ use crate::steps::model::AnyModel;
 /// The meetings of features and the kinds of steps that one search has seen.
 pub(crate) struct Meetings {
     watched: Vec<WatchedFeature>,
-    /// Bit sets of features that occurred in one state.
+    /// Bit sets of features that occurred on one path.
     sets: Mutex<Vec<u64>>,
     /// The hashes of the kinds of steps.
     step_kinds: Mutex<FxHashSet<u64>>,
@@ -67,7 +67,7 @@ impl Meetings {
         }
     }
 
-    /// Records which watched features occur together in a state.
+    /// Records which watched features have occurred together on the path to a state.
     ///
     /// A feature occurs if its events have happened on the path, and the system agrees that it
     /// `shows` an effect. For a setting, these are the events that it needs. For example, a system

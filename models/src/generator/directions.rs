@@ -1,10 +1,9 @@
 //! Decides how the searches that a default check generates may grow, and which of them runs first.
 //!
 //! The recipe of a search is a *mix*: an *origin*, plus *features*. The origin is a small search (a
-//! *base*), or a search that the system predefines (a *written search*). A feature is either a kind
-//! of event, such as a crash, or a value of a setting. In the code, an event is a `Limit`, and a
-//! feature whose `event` is `None` is a setting. `Ingredients` lists a system's origins and
-//! features.
+//! *base*), or a predefined search. A feature is either a kind of event, such as a crash, or a
+//! value of a setting. In the code, an event is a `Limit`, and a feature whose `event` is `None` is
+//! a setting. `Ingredients` lists a system's origins and features.
 //!
 //! A *direction* widens a mix by one step. It either adds a feature, or makes disk writes *staged*:
 //! a write then completes in a step of its own, and not at once (*atomic*).
@@ -52,7 +51,7 @@ const WORK: [Limit; 5] = [
     Limit::Ticks,
 ];
 
-/// The only events that may be added to a written search. Each can disturb nearly any work of a
+/// The only events that may be added to a predefined search. Each can disturb nearly any work of a
 /// protocol.
 const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashes];
 
@@ -115,10 +114,10 @@ impl Ingredients {
                 self.bases[base].profile.bounds.get(Limit::InFlight) > 0
             }
             Origin::Base(_) => true,
-            Origin::Written(_) => DISTURBANCES.iter().any(|it| feature.name == it.name()),
-            // This is a written search with the settings of real servers. Those settings are its
+            Origin::Predefined(_) => DISTURBANCES.iter().any(|it| feature.name == it.name()),
+            // This is a predefined search with the settings of real servers. Those settings are its
             // one widening.
-            Origin::WrittenAsInServers(_) => false,
+            Origin::PredefinedAsInServers(_) => false,
         };
         let most = match feature.event {
             // A setting is either on or off.

@@ -11,10 +11,12 @@
 //! ```
 //!
 //! A system may *declare* its bases. Otherwise they are *derived* from its default bounds
-//! (`derived.rs`). The generator also widens the system's predefined searches, called *written*
-//! here.
+//! (`derived.rs`). The generator also widens the system's predefined searches.
 //!
 //! All generated searches together have a *budget* of states, of which each base gets a share.
+//! Among derived bases, most of it goes to the usual size of cluster. Half of that goes to searches
+//! with few messages in flight, which get several events further. Smaller shares go to the other
+//! sizes that simulations have.
 
 use super::derived;
 use super::mix::{Direction, Mix};
@@ -30,17 +32,17 @@ use crate::registry::System as _;
 /// its system needs from the start, and grows by one.
 const TICKS_AT_ONCE: u8 = 6;
 
-/// The bases, written searches and features from which a system's searches are generated.
+/// The bases, predefined searches and features from which a system's searches are generated.
 #[derive(Clone, Debug)]
 pub struct Ingredients {
     pub(super) bases: Vec<Base>,
     /// The searches that a default check runs before the generated ones.
-    pub(super) written: Vec<Profile>,
+    pub(super) predefined: Vec<Profile>,
     pub(super) features: Vec<Feature>,
     /// The number of states that all generated searches may take, if the system sets it.
     pub(super) budget: Option<u64>,
-    /// The bounds of all written searches, including those that run only on request.
-    written_bounds: Vec<Bounds>,
+    /// The bounds of all predefined searches, including those that run only on request.
+    predefined_bounds: Vec<Bounds>,
     /// All settings of the system.
     settings: &'static [Setting],
     /// The values that real servers give to the settings, where the model's defaults differ. Every
@@ -74,13 +76,13 @@ impl Ingredients {
             bases = derived::bases(spec);
         }
 
-        let mut written = spec.profiles();
-        let written_bounds = written.iter().map(|profile| profile.bounds).collect();
-        written.retain(|profile| !profile.is_on_request);
+        let mut predefined = spec.profiles();
+        let predefined_bounds = predefined.iter().map(|profile| profile.bounds).collect();
+        predefined.retain(|profile| !profile.is_on_request);
         // A search that names no prefix (`from`) gets the usual one for its bounds. Widening could
         // change that choice, so record it now: wider searches must begin in the same state.
         let base_profiles = bases.iter_mut().map(|base| &mut base.profile);
-        for profile in base_profiles.chain(&mut written) {
+        for profile in base_profiles.chain(&mut predefined) {
             let usual = spec.usual_start(&profile.bounds).unwrap_or(START);
             profile.from.get_or_insert(usual);
         }
@@ -98,10 +100,10 @@ impl Ingredients {
 
         Ingredients {
             bases,
-            written,
+            predefined,
             features,
             budget: spec.generated_states,
-            written_bounds,
+            predefined_bounds,
             settings,
             server_settings,
             is_declared,
@@ -198,13 +200,14 @@ impl Ingredients {
 
     /// Returns the maximum number of *halts*, nodes that stop for good, in a cluster of this size.
     ///
-    /// A system need not survive more halts than its written searches have. And surviving one halt
-    /// among three nodes says nothing about two nodes. So for a derived base, only written searches
-    /// of at most its size count. The size of a declared base is the system's own choice, so all
-    /// count.
+    /// A system need not survive more halts than its predefined searches have. And surviving one
+    /// halt among three nodes says nothing about two nodes. So for a derived base, only predefined
+    /// searches of at most its size count. The size of a declared base is the system's own choice,
+    /// so all count.
     fn halts_max(&self, nodes: u8) -> u8 {
-        let written_bounds = self.written_bounds.iter();
-        let comparable = written_bounds.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
+        let predefined_bounds = self.predefined_bounds.iter();
+        let comparable =
+            predefined_bounds.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
         comparable
             .map(|bounds| bounds.get(Limit::Halts))
             .max()

@@ -25,12 +25,11 @@ use super::directions::FAULTS_MAX;
 pub(super) enum Origin {
     /// A minimal search, by its index in `Ingredients::bases`.
     Base(usize),
-    /// A predefined search, which the system's author wrote, by its index in
-    /// `Ingredients::written`.
-    Written(usize),
+    /// A predefined search, by its index in `Ingredients::predefined`.
+    Predefined(usize),
     /// The same predefined search, but with the settings that the system has when it runs as real
     /// servers. These can differ from its defaults in model checking.
-    WrittenAsInServers(usize),
+    PredefinedAsInServers(usize),
 }
 
 /// One step by which a search can be widened.
@@ -108,13 +107,13 @@ impl Mix {
     pub(super) fn random(ingredients: &Ingredients, rng: &mut ChaCha8Rng) -> Mix {
         // A system may have no predefined searches. `max(1)` then avoids an empty range, and the
         // index goes unused.
-        let has_predefined = !ingredients.written.is_empty();
-        let predefined = rng.random_range(0..ingredients.written.len().max(1));
+        let has_predefined = !ingredients.predefined.is_empty();
+        let index = rng.random_range(0..ingredients.predefined.len().max(1));
         let base = rng.random_range(0..ingredients.bases.len());
         // If there are predefined searches, half of the mixes start from one.
         let (origin, feature_counts) = match rng.random_range(0..4) {
-            0 if has_predefined => (Origin::Written(predefined), 1..=2),
-            1 if has_predefined => (Origin::WrittenAsInServers(predefined), 1..=2),
+            0 if has_predefined => (Origin::Predefined(index), 1..=2),
+            1 if has_predefined => (Origin::PredefinedAsInServers(index), 1..=2),
             _ => (Origin::Base(base), 3..=5),
         };
 

@@ -1,14 +1,18 @@
-//! Generates the searches of a default check, ever wider, because nobody knows the bounds that an
-//! undiscovered bug needs.
+//! Generates the searches of a default `tribunal check`, ever wider, because nobody knows the
+//! bounds that an undiscovered bug needs.
 //!
 //! The caller asks `Generator::next_batch` for searches, runs them, and hands each outcome to
-//! `Generator::record`, until a batch is empty.
+//! `Generator::record`, until a batch is empty. That happens when the *budget*, a number of states
+//! for all searches together, is spent, or when no search is left.
+//!
+//! All limits here are numbers of states. If each search has one thread, nothing depends on time or
+//! on the number of cores, so a verdict repeats.
 //!
 //! # The rule
 //!
 //! The recipe of a search is a *mix*: a small search, called a *base*, plus *features*. A feature
 //! is a write, a read, a timeout, a fault or a setting. A mix is queued once all mixes with one
-//! feature less are complete, and the cheapest runs next. With invented sizes:
+//! feature less are complete, and cheap mixes run first. With invented sizes:
 //!
 //! ```text
 //! 1. base                          1 state    queues timeout, write, crash
@@ -17,51 +21,31 @@
 //! 4. base + timeout + write    3,000 states   queues more once 2 timeouts or 2 writes are complete
 //! ```
 //!
-//! - The *price* of a mix is its expected number of states, times factors for features that bugs
-//!   rarely need (`directions.rs`).
-//! - Disk writes are *atomic* at first, and complete at once. *Staged* ones, which complete in a
-//!   step of their own, count as a further feature.
-//! - A search that grows too large is *cut*. It can find a violation, but counts for nothing else,
-//!   and the mixes that contain it are never queued.
-//! - The searches that a system predefines are called *written*. They count as complete, and are
-//!   widened too: by an election, a timeout or a crash, or by the settings of real servers.
-//! - Each setting of a user's protocol is tried at its least value, and at one above its default.
-//! - A search may first allow any number of duplicates or crashes, as a *trial*. If that grows too
-//!   large, the mix is searched again with its finite bounds.
+//! A mix may also start from one of the system's predefined searches, which the check has run
+//! before. Each setting of a user's protocol is tried at its least value, and at one above its
+//! default.
 //!
 //! A mix passes through these methods:
 //!
-//! 1. `enqueue` prices it.
+//! 1. `enqueue` queues it, by its expected number of states.
 //! 2. `fill` takes it from the queue. Unless its result is known already, `search_of` turns it into
-//!    a search, for which states are reserved.
+//!    a search with a limit on states. The expected states are reserved from the budget.
 //! 3. `record` replaces the reservation with the real cost.
-//! 4. `follow_up` queues the wider mixes. If the search was cut, it queues the same mix with a
-//!    higher limit.
-//!
-//! # The budget
-//!
-//! The generator stops when its *budget* of states is spent. That is usually 20 million, of which
-//! written searches use up to three quarters. Slow steps and large values count as extra states,
-//! the *surcharge*. The states that liveness properties visit count too.
-//!
-//! Each base has a *share* of the budget (`queue.rs`). Most of it goes to the usual size of
-//! cluster, and half of that to searches with few messages in flight, which get several events
-//! further. Smaller shares go to the other sizes that simulations have.
-//!
-//! [`Generator::go_on`] lifts the budget for `check --for`, and also adds random mixes. If a check
-//! is sharded, each base belongs to one shard, and each shard has its own random mixes.
+//! 4. `follow_up` queues the wider mixes, if the search is complete. A search that reaches its
+//!    limit is *cut*. It can find a violation, but leads to no wider mix. Instead, the same mix is
+//!    queued with a higher limit, up to `largest_search`.
 //!
 //! # Systems with bases of their own
 //!
-//! `raft`, `paxos`, `zab` and `two-phase` declare their own budgets and bases, such as two nodes
-//! with one election and the settings of real servers. They have many features, so they aim at
-//! covering all pairs before any triple. Any [`crate::ModelSystem`] can choose all this, with
-//! `bases`, `features`, `shows`, `server_settings` and `GENERATED_STATES`.
+//! Bases are usually derived from a system's default bounds. `raft`, `paxos`, `zab` and `two-phase`
+//! declare their own, such as two nodes with one election, and their own budgets. Any
+//! [`crate::ModelSystem`] can do so, with `bases`, `features`, `shows`, `server_settings` and
+//! `GENERATED_STATES`.
 //!
-//! Two features *meet* if both have occurred on one path of a complete generated search. A bound
-//! that allows a crash is not enough: the crash must happen. If some pairs have not met when the
-//! budget is spent, it is extended by half, only for them. A pair that never met is reported, and
-//! does not change the verdict.
+//! Such systems have many features, so they aim at covering all pairs before any triple. Two
+//! features *meet* if both have occurred on one path of a complete search. A bound that allows a
+//! crash is not enough: the crash must happen. A pair that never met is reported, and does not
+//! change the verdict. Before it comes to that, searches may exceed the budget; see `Pass`.
 //!
 //! # Files
 //!
@@ -69,16 +53,11 @@
 //! |---|---|
 //! | `ingredients.rs`, `derived.rs` | the bases and the features of a system |
 //! | `mix.rs` | a base with features |
-//! | `directions.rs` | the features that a mix may get, and its price |
+//! | `directions.rs` | the features that a mix may get, and the *price* that orders the queue |
 //! | `sizes.rs` | the expected size of a wider search |
-//! | `queue.rs` | the queue of mixes that wait for their turn |
+//! | `queue.rs` | the waiting mixes, and each base's *share* of the budget |
 //! | `pairs.rs` | the features that have met |
-//! | `unlimited.rs` | any number of duplicates or crashes |
-//!
-//! One generator widens the check of every system, so coverage follows from a rule. All its limits
-//! are numbers of states. Nothing depends on time or on the number of cores, if each search has one
-//! thread, so a verdict repeats. The report counts the states in which a property was really
-//! checked. A property that skips states gives its reason in [`crate::ModelSystem::exemption`].
+//! | `unlimited.rs` | searches that try any number of duplicates or crashes |
 
 mod derived;
 mod directions;
@@ -118,7 +97,7 @@ const BATCH_MIN: usize = 4;
 /// The budget of a whole check, in states. That takes most of a minute on two cores.
 const USUAL_BUDGET: u64 = 20_000_000;
 
-/// Written searches count towards the budget, but leave at least a quarter of it.
+/// Predefined searches count towards the budget, but leave at least a quarter of it.
 const BUDGET_LEFT_DIVISOR: u64 = 4;
 
 /// The cost of starting and ending a search, in states.
@@ -135,24 +114,31 @@ const STATES_ALLOWED_MAX: u64 = 3_000_000;
 /// No search gets more than a sixteenth of the budget.
 const LARGEST_DIVISOR: u64 = 16;
 
-/// With atomic disk writes, a written search is expected to have a quarter of its states.
+/// A disk write usually completes in a step of its own. If it is *atomic*, it completes at once.
+/// With atomic writes, a predefined search is expected to have a quarter of its states.
 const ATOMIC_DIVISOR: u64 = 4;
 
-/// The settings of real servers are expected to multiply the states of a written search by this.
+/// A system's real servers may have other settings than its model has by default. Those settings
+/// are expected to multiply the states of a predefined search by this.
 const SERVER_GROWTH: u64 = 8;
 
 /// A random mix gets a thousandth of the states spent so far, so such mixes get deeper as time goes
 /// by.
 const RANDOM_DIVISOR: u64 = 1_000;
 
+/// Slow steps and large values count against the budget as extra states, the *surcharge*.
+///
 /// Half of a search's surcharge counts when the sizes of wider searches are predicted. In a system
 /// with bases of its own, all of it counts. This divisor lies between two values that fail. With 1,
 /// searches look too costly, and a quorum register never gets two writes and two reads. With 4, too
 /// many searches are begun and cut, and Fast Paxos gets no timeout on four nodes.
 const SURCHARGE_DIVISOR: u64 = 2;
 
-/// The percentage of its share of the budget that one shard of a check gets. In a whole check, a
-/// base that needs less than its share leaves the rest to the others, which shards cannot do.
+/// The budget of one shard of a check, as a percentage of the shares of its searches.
+///
+/// In a whole check, a base that needs less than its share leaves the rest to the other bases. One
+/// shard cannot leave states to another. With 100, a large base would thus get fewer states than in
+/// a whole check. The extra 30 percent are a flat allowance for that loss.
 const SHARD_PERCENT: u64 = 130;
 
 /// A search to run, and to hand back to [`Generator::record`].
@@ -167,8 +153,8 @@ pub struct GeneratedSearch {
     mix: Mix,
     /// The states that the search has reserved from the budget.
     reserved: u64,
-    /// Set if the search tries any number of duplicates or crashes, in place of the number in its
-    /// mix.
+    /// Set if the search is a *trial*: it allows any number of duplicates or crashes, in place of
+    /// the number in its mix. If that grows too large, the mix is searched again with its number.
     trial: Option<Trial>,
 }
 
@@ -207,9 +193,16 @@ enum SearchEnd {
 
 /// The passes by which a batch is filled. A later pass runs only if the earlier ones found nothing.
 ///
-/// They differ in which searches may exceed the budget, for the sake of a pair that has not met.
-/// The search for a pair is only queued once each of its features is complete alone, so those
-/// searches may have to exceed the budget too.
+/// The passes differ in which searches may exceed the budget. `is_affordable` applies this rule:
+///
+/// - Only a system with bases of its own may exceed the budget, and only for pairs of features that
+///   have not met. Each variant names the searches that it admits.
+/// - These searches together get another half of the budget, counted from `exhausted_at`.
+/// - A batch gets no such search if it already has one with the same features. The pair may meet in
+///   that one.
+///
+/// The search for a pair is only queued once the search of each single feature is complete. So the
+/// later passes admit those searches too.
 #[derive(Clone, Copy)]
 enum Pass {
     /// All searches within the budget. Beyond it, the searches with two features that have not met,
@@ -227,7 +220,7 @@ impl Pass {
 
 /// Chooses searches by the results of earlier ones.
 pub struct Generator {
-    /// The system's bases, written searches and features.
+    /// The system's bases, predefined searches and features.
     ingredients: Ingredients,
     /// The waiting mixes. The queue also counts the states that each base has spent.
     queue: MixQueue,
@@ -244,6 +237,7 @@ pub struct Generator {
     budget: u64,
     /// The budget of all shards of the check together.
     whole_budget: u64,
+    /// True if all searches get atomic disk writes, whatever their mixes say.
     are_all_atomic: bool,
     /// The states that were spent when the budget ran out. The last batch can exceed the budget by
     /// far.
@@ -253,11 +247,11 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Creates a generator and queues its first searches. `written_states` returns the size of the
-    /// written search with a name, if it is known.
-    pub fn new(ingredients: Ingredients, written_states: impl Fn(&str) -> Option<u64>) -> Self {
-        let written = ingredients.written.iter();
-        let sizes: Vec<_> = written.map(|it| written_states(it.name)).collect();
+    /// Creates a generator and queues its first searches. `predefined_states` returns the size of
+    /// the predefined search with a name, if it is known.
+    pub fn new(ingredients: Ingredients, predefined_states: impl Fn(&str) -> Option<u64>) -> Self {
+        let predefined = ingredients.predefined.iter();
+        let sizes: Vec<_> = predefined.map(|it| predefined_states(it.name)).collect();
         let left = USUAL_BUDGET.saturating_sub(sizes.iter().flatten().sum());
         let usual = left.max(USUAL_BUDGET / BUDGET_LEFT_DIVISOR);
 
@@ -282,21 +276,24 @@ impl Generator {
         }
         for (index, states) in sizes.into_iter().enumerate() {
             if let Some(states) = states {
-                generator.widen_written(index, states);
+                generator.widen_predefined(index, states);
             }
         }
         generator
     }
 
-    /// Queues the searches that are one step wider than a written one.
-    fn widen_written(&mut self, index: usize, states: u64) {
-        let bounds = self.ingredients.written[index].bounds;
+    /// Queues the searches that are one step wider than a predefined one.
+    fn widen_predefined(&mut self, index: usize, states: u64) {
+        let bounds = self.ingredients.predefined[index].bounds;
         let has_other_settings = self.ingredients.as_in_servers(bounds) != bounds;
         for (is_atomic, states) in [(false, states), (true, states / ATOMIC_DIVISOR)] {
-            let written = Mix::plain(Origin::Written(index), is_atomic);
-            self.follow_up(&written, SearchEnd::Complete(Complete::with_size(states)));
+            let predefined = Mix::plain(Origin::Predefined(index), is_atomic);
+            self.follow_up(
+                &predefined,
+                SearchEnd::Complete(Complete::with_size(states)),
+            );
             if has_other_settings {
-                let in_servers = Mix::plain(Origin::WrittenAsInServers(index), is_atomic);
+                let in_servers = Mix::plain(Origin::PredefinedAsInServers(index), is_atomic);
                 self.enqueue(Prediction::of_size(states * SERVER_GROWTH), in_servers);
             }
         }
@@ -324,10 +321,12 @@ impl Generator {
     }
 
     /// Keeps only the work of one of several shards, counted from 1. Call this before the first
-    /// batch. Each base belongs to one shard, and each shard widens the written searches that it
+    /// batch. Each base belongs to one shard, and each shard widens the predefined searches that it
     /// `has_run`.
     pub fn keep_share(&mut self, (number, count): (usize, usize), has_run: impl Fn(&str) -> bool) {
-        let Ingredients { bases, written, .. } = &self.ingredients;
+        let Ingredients {
+            bases, predefined, ..
+        } = &self.ingredients;
         // The total weight of each shard's bases, and the number of each base's shard.
         let mut loads = vec![0; count];
         let mut owners = vec![0; bases.len()];
@@ -342,21 +341,21 @@ impl Generator {
 
         self.queue.retain(|mix| match mix.origin {
             Origin::Base(index) => owners[index] == number,
-            Origin::Written(index) | Origin::WrittenAsInServers(index) => {
-                has_run(written[index].name)
+            Origin::Predefined(index) | Origin::PredefinedAsInServers(index) => {
+                has_run(predefined[index].name)
             }
         });
 
-        // Cut the budget in proportion to this shard's weight. The written searches weigh two full
-        // shares, one with atomic disk writes and one with staged ones, which all shards divide
+        // Cut the budget in proportion to this shard's weight. The predefined searches weigh two
+        // full shares, one with atomic disk writes and one without, which all shards divide
         // equally.
-        let weight_of_written = if written.is_empty() {
+        let weight_of_predefined = if predefined.is_empty() {
             0
         } else {
             2 * FULL_SHARE
         };
-        let own = loads[number - 1] + weight_of_written.div_ceil(count as u64);
-        let all = loads.iter().sum::<u64>() + weight_of_written;
+        let own = loads[number - 1] + weight_of_predefined.div_ceil(count as u64);
+        let all = loads.iter().sum::<u64>() + weight_of_predefined;
         self.budget = self
             .budget
             .min(self.budget / all * own * SHARD_PERCENT / 100);
@@ -368,7 +367,7 @@ impl Generator {
         self.queue = MixQueue::default();
     }
 
-    /// Lifts the budget, and adds random mixes of up to five features.
+    /// Lifts the budget for `check --for`, and adds random mixes of up to five features.
     pub fn go_on(&mut self, seed: u64) {
         self.set_budget(u64::MAX);
         self.random = Some(ChaCha8Rng::seed_from_u64(seed));
@@ -541,7 +540,7 @@ impl Generator {
         (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
     }
 
-    /// Returns whether the search fits the budget, or may exceed it for a pair that has not met.
+    /// Returns whether the search fits the budget, or may exceed it by the rule at `Pass`.
     fn is_affordable(
         &self,
         search: &GeneratedSearch,
@@ -557,7 +556,6 @@ impl Generator {
             return false;
         }
 
-        // Beyond the budget, a search must serve a missing pair, as `Pass` describes.
         let distinct_features =
             |mix: &Mix| Vec::from_iter(mix.counts().map(|(feature, _)| feature));
         let admits_one_feature = match pass {
@@ -574,7 +572,6 @@ impl Generator {
             (Origin::Base(_), [one, other]) => !self.met.have_met(*one, *other),
             _ => false,
         };
-        // One search of a pair at a time is enough, since the pair may meet in it.
         let is_pair_in_batch = batch
             .iter()
             .any(|other| distinct_features(&other.mix) == distinct_features(mix));
@@ -587,12 +584,12 @@ impl Generator {
         let ingredients = &self.ingredients;
         let mut profile = match mix.origin {
             Origin::Base(index) => ingredients.bases[index].profile,
-            Origin::Written(index) | Origin::WrittenAsInServers(index) => {
-                ingredients.written[index]
+            Origin::Predefined(index) | Origin::PredefinedAsInServers(index) => {
+                ingredients.predefined[index]
             }
         };
         let mut base = profile.bounds;
-        if let Origin::WrittenAsInServers(_) = mix.origin {
+        if let Origin::PredefinedAsInServers(_) = mix.origin {
             base = ingredients.as_in_servers(base);
         }
 
@@ -675,7 +672,7 @@ impl Generator {
     }
 }
 
-/// Returns whether a widened written search must wait until the pairs are queued. Otherwise such
+/// Returns whether a widened predefined search must wait until the pairs are queued. Otherwise such
 /// searches fill the first batches, however large they are, and may leave nothing of the budget.
 fn is_premature(mix: &Mix, batch: &[GeneratedSearch]) -> bool {
     let is_base = |mix: &Mix| matches!(mix.origin, Origin::Base(_));

@@ -1,13 +1,13 @@
-//! Tracks which pairs of features have *met*, that is, occurred together in one state of a complete
-//! search. A *feature* is a setting or a kind of event, such as a crash, that the generator adds to
-//! a search.
+//! Tracks which pairs of features have *met*, that is, both occurred on the path to one state of a
+//! complete search. A *feature* is a setting or a kind of event, such as a crash, that the
+//! generator adds to a search.
 
 use serde::Serialize;
 
 use super::Ingredients;
 use crate::definition::bounds::Limit;
 
-/// The pairs of features that occurred in one state of a complete search.
+/// The pairs of features that occurred on one path of a complete search.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct PairCoverage {
@@ -29,7 +29,7 @@ impl MetPairs {
         MetPairs(vec![0; features])
     }
 
-    /// Adds a bit set of features that occurred in one state.
+    /// Adds a bit set of features that occurred on one path.
     pub(super) fn add(&mut self, meeting: u64) {
         for (index, partners) in self.0.iter_mut().enumerate() {
             if meeting >> index & 1 != 0 {

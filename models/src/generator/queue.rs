@@ -1,13 +1,12 @@
 //! Decides which of the searches that a default check has generated runs next.
 //!
 //! A queued search is a *mix*: a starting search with added events or settings, such as "3 nodes,
-//! plus a write and a crash". It starts from a minimal search (a *base*), or from one that the
-//! system predefines (a *written search*).
+//! plus a write and a crash". It starts from a minimal search (a *base*), or from a predefined one.
 //!
 //! All searches together have a *budget* of states. If the cheapest always came first, the many
 //! tiny searches of a single node would use it up before five nodes got a turn. So each base has a
-//! *share* of the budget, and the written searches have shares too. The share that has spent least
-//! for its weight comes next, and runs its cheapest mix.
+//! *share* of the budget, and the predefined searches have shares too. The share that has spent
+//! least for its weight comes next, and runs its cheapest mix.
 //!
 //! Say that a share of weight 8 has spent 60,000 states, and its cheapest mix has the price 20,000.
 //! Its rank is 80,000 / 8 = 10,000. A share of weight 2 that has spent 15,000 and offers a mix for
@@ -35,9 +34,9 @@ const SMALL_SHARE_DELAY: u64 = 50_000;
 enum Owner {
     /// All mixes that start from the base at this index of `Ingredients::bases`.
     Base(usize),
-    /// All mixes that start from written searches. They have far fewer states if disk writes are
+    /// All mixes that start from predefined searches. They have far fewer states if disk writes are
     /// *atomic*, and take no step of their own. So those mixes have a separate share.
-    Written { are_atomic: bool },
+    Predefined { are_atomic: bool },
 }
 
 /// A queued mix with its expected states. Cheaper mixes sort first.
@@ -88,7 +87,7 @@ impl MixQueue {
         let ranked = self.0.iter_mut().filter_map(|(owner, share)| {
             let weight = match owner {
                 Owner::Base(index) => ingredients.bases[*index].weight,
-                Owner::Written { .. } => FULL_SHARE,
+                Owner::Predefined { .. } => FULL_SHARE,
             };
             let spent_afterwards = share.spent.saturating_add(share.waiting.first()?.price);
             let is_delayed = is_early && weight < FULL_SHARE;
@@ -135,8 +134,7 @@ impl MixQueue {
     fn share_of(&mut self, mix: &Mix) -> &mut Share {
         let owner = match mix.origin {
             Origin::Base(index) => Owner::Base(index),
-            // The second is a written search with the settings of real servers.
-            Origin::Written(_) | Origin::WrittenAsInServers(_) => Owner::Written {
+            Origin::Predefined(_) | Origin::PredefinedAsInServers(_) => Owner::Predefined {
                 are_atomic: mix.is_atomic,
             },
         };

@@ -2,8 +2,8 @@
 //! first.
 //!
 //! A `Mix` is the recipe of a search: an *origin* to start from, and the *features* added to it,
-//! such as a write and a crash. The origin is a minimal search, or one that the system predefines
-//! (a *written search*). A *direction* is a way to widen a mix by one step, such as one more crash.
+//! such as a write and a crash. The origin is a minimal search, or a predefined one. A *direction*
+//! is a way to widen a mix by one step, such as one more crash.
 //!
 //! A direction is expected to multiply the states as it has done in narrower searches:
 //!
@@ -23,7 +23,7 @@ use super::Ingredients;
 use super::mix::{Direction, Mix, Origin};
 use crate::definition::bounds::Limit;
 
-/// The first feature on top of a written search is expected to multiply its states by this. No
+/// The first feature on top of a predefined search is expected to multiply its states by this. No
 /// narrower search of that origin can show the real growth.
 const NEIGHBOUR_GROWTH: u64 = 8;
 
@@ -147,7 +147,7 @@ impl Sizes {
             prediction.seems_idle |= is_measured && !had_effect.contains(&true);
         }
 
-        if matches!(mix.origin, Origin::Written(_)) && mix.features.len() == 1 {
+        if matches!(mix.origin, Origin::Predefined(_)) && mix.features.len() == 1 {
             prediction.states *= NEIGHBOUR_GROWTH;
         }
         prediction.missing_kinds = self.missing_kinds(mix, &directions).unwrap_or(0);

@@ -1,15 +1,15 @@
 //! The clients and operators of a simulation: when they send which request, and when they retry.
 //!
 //! A simulation has a fixed list of operations, its *plan*, and an operation is named by its index
-//! there. It runs in *phases*: first one with faults, and then several that test the recovery. A
-//! phase's `ClientLoad` says what its clients do, and when it is over. The virtual time begins at 0
-//! in each phase.
+//! there. It runs several event loops: first one with faults, and then others that test the
+//! recovery. A loop's `ClientLoad` says what its clients do, and when it is over. The virtual time
+//! begins at 0 in each loop.
 //!
 //! An operation can be requested again in two ways. A *retry* may overlap an earlier attempt, and
 //! only some simulations allow it. A *renewal* comes after all earlier attempts were refused.
 //!
-//! The last few writes of the plan are *reserved*. The phase with faults leaves them out, so that
-//! the later phases have fresh writes with which to test progress.
+//! The last few writes of the plan are *reserved*. The loop with faults leaves them out, so that
+//! the later loops have fresh writes with which to test progress.
 //!
 //! `send_request` is the event of the clients, and `administer` that of the operators. Each
 //! schedules itself again. `send_request` chooses its operation with `draw_operation` under faults,
@@ -25,8 +25,8 @@ use crate::state::clients::Stage;
 use crate::state::read_tracking::Parts;
 use crate::steps::action::ModelStep;
 
+use super::event_loop::EventLoop;
 use super::event_queue::SimEvent;
-use super::phase::SimPhase;
 use super::repeats::Repeats;
 use super::step_judge::Dependencies;
 use super::swarm::{Micros, RESERVED};
@@ -35,18 +35,18 @@ use super::swarm::{Micros, RESERVED};
 const CLIENT_TIMEOUT: u64 = 8;
 
 /// The number of election timeouts for which clients insist on the first possible operation. After
-/// that, they try all in turn. The time counts from the start of the phase.
+/// that, they try all in turn. The time counts from the start of the event loop.
 const INSISTING_TIMEOUTS: u64 = 32;
 
 /// The chance, in a thousand, that a random client takes the next operation of the plan. That order
 /// is preferred so that a cas meets the value that it expects.
 const IN_ORDER_PERMILLE: u64 = 700;
 
-/// The requests that clients send in a phase.
+/// The requests that clients send in an event loop.
 pub(super) enum ClientLoad {
     /// All operations that are not reserved, in random order.
     Random,
-    /// Operations until one that was requested in this phase succeeds. Reserved operations come
+    /// Operations until one that was requested in this loop succeeds. Reserved operations come
     /// first. `asked` has the operations requested so far, and `at` is the time of the latest
     /// request.
     UntilSuccess { asked: BTreeSet<usize>, at: Micros },
@@ -89,7 +89,7 @@ pub(super) struct Requestable {
     open: usize,
 }
 
-impl SimPhase {
+impl EventLoop {
     /// Stops the clients, and begins to wait until the cluster has reached an aim.
     pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
         // A handler may be waiting for the outcome of a nondeterministic choice. Finish that first.
@@ -175,7 +175,7 @@ impl SimPhase {
         }
     }
 
-    /// Returns whether the clients have what they wait for, which ends the phase.
+    /// Returns whether the clients have what they wait for, which ends the loop.
     pub(super) fn is_done(&self) -> bool {
         let operations = self.world.state.ops();
         let answered = |index: &usize| matches!(operations[*index].stage, Stage::Ok(_));

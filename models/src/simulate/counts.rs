@@ -72,8 +72,8 @@ impl Counts {
         self.faults[fault as usize].1 += 1;
     }
 
-    /// Adds the counters of another phase of the same seed.
-    pub(super) fn add_phase(&mut self, later: &Counts) {
+    /// Adds the counters of another event loop of the same seed.
+    pub(super) fn add_loop(&mut self, later: &Counts) {
         self.add(later);
         // These count seeds, so each is at most 1 within a seed.
         self.healed = self.healed.min(1);

@@ -33,8 +33,8 @@ use tribunal_machine::quorum::majority;
 use crate::erased::dyn_system::StepEffects;
 use crate::steps::action::{ModelStep, ReplayStep};
 
+use super::event_loop::EventLoop;
 use super::event_queue::SimEvent;
-use super::phase::SimPhase;
 use super::swarm::Fault;
 
 /// The chance that a crashed node restarts at once, before any peer notices.
@@ -121,7 +121,7 @@ impl ActiveFaults {
     }
 }
 
-impl SimPhase {
+impl EventLoop {
     /// Returns the event if it can happen. Otherwise a fault delays or drops it.
     pub(super) fn apply_faults(&mut self, event: SimEvent) -> Option<SimEvent> {
         let Some(node) = event.node() else {

@@ -11,7 +11,7 @@ use tribunal_machine::folders::{FolderGuard, FolderId, FolderIds};
 
 use crate::steps::action::ModelStep;
 
-use super::phase::SimPhase;
+use super::event_loop::EventLoop;
 
 const REFUSED: (&str, &str) = (
     "a lost folder is refused",
@@ -27,7 +27,7 @@ pub(super) fn empty_folder() -> FolderIds {
     FolderIds::new(FolderId(0), true)
 }
 
-impl SimPhase {
+impl EventLoop {
     /// Sometimes starts a crashed node with an empty folder. Returns whether the node keeps running
     /// with that folder.
     pub(super) fn restart_without_folder(&mut self, node: NodeId) -> bool {

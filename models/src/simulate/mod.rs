@@ -20,7 +20,7 @@
 //! | `swarm.rs`, `features.rs` | the conditions that a seed chooses |
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase |
 //! | `liveness/` | the progress that is required once all faults have ended |
-//! | `phase.rs`, `event_queue.rs` | events and their times |
+//! | `event_loop.rs`, `event_queue.rs` | the event loop, and the times of events |
 //! | `faults.rs`, `lost_folders.rs`, `clients.rs`, `repeats.rs` | faults and requests |
 //! | `choices.rs` | checks that a chosen step is possible |
 //! | `world.rs`, `step_judge.rs` | the cluster, one step after the other, and its judgement |
@@ -35,6 +35,7 @@ pub mod audit;
 mod choices;
 mod clients;
 mod counts;
+mod event_loop;
 mod event_queue;
 mod faults;
 mod features;
@@ -42,7 +43,6 @@ mod fewer_nodes;
 mod last_messages;
 mod liveness;
 mod lost_folders;
-mod phase;
 mod repeats;
 mod report;
 mod rng;

@@ -11,7 +11,7 @@ use tribunal_machine::NodeId;
 use crate::erased::dyn_system::AnyOutput;
 
 use super::clients::ClientLoad;
-use super::phase::SimPhase;
+use super::event_loop::EventLoop;
 use super::world::SimCluster;
 
 /// The number of the first repeated request. The numbers of planned operations fit into a byte.
@@ -23,7 +23,7 @@ pub(super) struct Repeats {
     sent: u32,
     /// The operation and the node of each unanswered request, by its number.
     pub(super) open: BTreeMap<u32, (usize, NodeId)>,
-    /// True if the phase ends when no request is open.
+    /// True if the event loop ends when no request is open.
     pub(super) is_awaiting: bool,
     /// The operations that a node has refused.
     pub(super) refused: Vec<usize>,
@@ -69,10 +69,10 @@ impl Repeats {
     }
 }
 
-impl SimPhase {
+impl EventLoop {
     pub(super) fn repeats(&mut self) -> &mut Repeats {
         let ClientLoad::Repeats(repeats) = &mut self.load else {
-            unreachable!("only a phase with such clients repeats operations");
+            unreachable!("only an event loop with such clients repeats operations");
         };
         repeats
     }

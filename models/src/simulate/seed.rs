@@ -16,8 +16,8 @@
 //! liveness phase        (copy)     (copy)      last
 //! ```
 //!
-//! A phase's `world` is its simulated cluster, and `broken` holds the first violation. Functions
-//! here return `None` if the caller's `stopped` asks them to give up.
+//! An event loop's `world` is its simulated cluster, and `broken` holds the first violation.
+//! Functions here return `None` if the caller's `stopped` asks them to give up.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
@@ -31,9 +31,9 @@ use crate::state::shared::content_hash;
 use super::choices::SimChoice;
 use super::clients::ClientLoad;
 use super::counts::{Counts, GoalCount};
+use super::event_loop::{EventLoop, RunRecord};
 use super::last_messages::LastMessages;
 use super::liveness::{LivenessPhase, UNJUDGED_HISTORY, core_or_all};
-use super::phase::{RunRecord, SimPhase};
 use super::rng::{RngStream, SimRng};
 use super::swarm::{Fault, SwarmConfig, SwarmSpace};
 use super::world::SimCluster;
@@ -162,7 +162,7 @@ pub(super) fn run_under(
         conditions.loss_chance = 0;
     }
     let rng = SimRng::new(seed, RngStream::Safety);
-    let mut safety = SimPhase::new(world, conditions.clone(), rng, ClientLoad::Random);
+    let mut safety = EventLoop::new(world, conditions.clone(), rng, ClientLoad::Random);
     safety.record = keeping.empty_record();
 
     let mut runner = SeedRunner {
@@ -196,7 +196,7 @@ struct SeedRunner<'a> {
 
 impl SeedRunner<'_> {
     /// Runs the safety phase with its recoveries, and leaves the result in `outcome`.
-    fn run(&mut self, mut safety: SimPhase) -> Option<()> {
+    fn run(&mut self, mut safety: EventLoop) -> Option<()> {
         let (all_steps, all_time) = (safety.conditions.steps, safety.conditions.duration);
         let mut fork_rng = SimRng::new(self.seed, RngStream::Fork);
         // Pause the safety phase at even intervals, and test that a copy of the cluster recovers.
@@ -221,7 +221,7 @@ impl SeedRunner<'_> {
             if safety.world.broken.is_some() {
                 break;
             }
-            self.outcome.counts.add_phase(&safety.counts);
+            self.outcome.counts.add_loop(&safety.counts);
             return Some(());
         }
 
@@ -238,7 +238,7 @@ impl SeedRunner<'_> {
     }
 
     /// Ends a safety phase, and runs the liveness phase unless a property is violated.
-    fn recover(&mut self, mut safety: SimPhase, core_rng: &mut SimRng) -> Option<()> {
+    fn recover(&mut self, mut safety: EventLoop, core_rng: &mut SimRng) -> Option<()> {
         self.outcome.has_stalled = false;
         if safety.world.broken.is_none() {
             // Heal all nodes in a seed with unusual settings, with which the system may tolerate
@@ -251,7 +251,7 @@ impl SeedRunner<'_> {
             // healed, because the liveness phase checks more than progress.
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
         }
-        self.add_phase(&mut safety);
+        self.add_loop(&mut safety);
         self.outcome.taken = safety.record.taken.unwrap_or_default();
         self.outcome.lines = safety.record.lines.unwrap_or_default();
         if self.outcome.broken.is_some() {
@@ -270,7 +270,7 @@ impl SeedRunner<'_> {
         };
         let (mut healed, stall) = liveness.run(safety.world)?;
         self.judge_whole_history(&mut healed.world);
-        self.add_phase(&mut healed);
+        self.add_loop(&mut healed);
 
         let outcome = &mut self.outcome;
         outcome
@@ -311,14 +311,15 @@ impl SeedRunner<'_> {
         }
     }
 
-    /// Adds the counts of a finished phase to the outcome, and moves its violation there, if any.
-    fn add_phase(&mut self, phase: &mut SimPhase) {
+    /// Adds the counts of a finished event loop to the outcome, and moves its violation there, if
+    /// any.
+    fn add_loop(&mut self, event_loop: &mut EventLoop) {
         let outcome = &mut self.outcome;
-        outcome.counts.add_phase(&phase.counts);
-        outcome.counts.count_goals(&phase.world);
-        outcome.counts.operations = phase.world.operations();
-        outcome.digest = content_hash(outcome.digest, &phase.digest);
-        outcome.broken = phase.world.broken.take();
+        outcome.counts.add_loop(&event_loop.counts);
+        outcome.counts.count_goals(&event_loop.world);
+        outcome.counts.operations = event_loop.world.operations();
+        outcome.digest = content_hash(outcome.digest, &event_loop.digest);
+        outcome.broken = event_loop.world.broken.take();
     }
 }
 

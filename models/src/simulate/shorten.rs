@@ -333,10 +333,10 @@ impl PathShrinker<'_> {
 
     /// Returns whether the liveness phase still stalls with the same property.
     fn stalls(&mut self) -> bool {
-        let Some((phase, stall)) = self.liveness.run(self.world.fork()) else {
+        let Some((event_loop, stall)) = self.liveness.run(self.world.fork()) else {
             return false;
         };
-        self.cost += phase.counts.steps;
+        self.cost += event_loop.counts.steps;
         stall.is_some_and(|stall| stall.violation.property == self.property)
     }
 

@@ -109,7 +109,7 @@ pub(super) struct SwarmConfig {
     /// True if an operation fails when a node refuses it at once. Otherwise its client asks another
     /// node.
     pub(super) counts_refusals: bool,
-    /// The maximum virtual time of a phase.
+    /// The maximum virtual time of an event loop.
     pub(super) duration: Micros,
     /// The maximum number of steps of the phase with faults.
     pub(super) steps: u64,

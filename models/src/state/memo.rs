@@ -15,14 +15,25 @@
 //! | the clients' next history | the history, the request and the reaction |
 //!
 //! Equal numbers mean equal values, so these tables never return a wrong result. Their keys are
-//! kept small to save memory: a search has tens of thousands of them, and each may be stored twice,
-//! in a shared table and in a thread's cache in front of it. A whole state, for comparison, takes
-//! only a dozen bytes.
+//! kept small to save memory: each may be stored in a shared table, and again in a thread's cache
+//! in front of it.
 //!
 //! A [`FactCache`] is a faster cache for recent results that are true or false. It identifies them
 //! by a hash of such numbers, and so relies on hashes not colliding, as the search itself does.
 //!
 //! A counterexample is replayed without this cache before it is reported.
+//!
+//! # Freeing the interned values
+//!
+//! States point to interned values without counting references, and the system's code could keep a
+//! state beyond the search. So the values are leaked, unless the check has ruled out that a state
+//! outlives the cache. It then calls `free_values_on_drop`, and `drop` frees them:
+//!
+//! - With one thread, each state holds an `Arc` of the cache (`is_kept_by_states`). The values are
+//!   freed once the search and the last state are gone.
+//! - Several threads would contend for that reference count, so their states hold no `Arc`. The
+//!   values are freed only if the caller has promised that the system keeps no state
+//!   (`SearchExtras::free_states`).
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -54,9 +65,10 @@ pub(crate) enum AnyReaction {
         changed: bool,
         /// True if durable state changed, even temporarily.
         wrote: bool,
-        /// The outputs that leave the node, in order. If several disk writes completed in this
-        /// step, the list begins with the states that the disk passed through, because the ghost
-        /// must see each of them.
+        /// Everything that the step makes visible, in order. Messages and responses leave the node.
+        /// Two other kinds of entries are only for checking: violated rules, and states of the
+        /// disk. If several disk writes completed in this step, the list begins with the states
+        /// that the disk passed through, because the ghost must see each of them.
         outputs: Box<[AnyOutput]>,
         /// True if the outputs include a response to a client.
         answers: bool,
@@ -146,12 +158,9 @@ pub(crate) struct StepCache {
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
     all_reactions: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
-    /// True if the interned values are freed with this cache. By default they are leaked: states
-    /// point to them without counting references, and the system's code could keep a state beyond
-    /// the search. `free_values_on_drop` sets this once that danger is ruled out.
+    /// True if the interned values are freed with this cache, and false if they are leaked.
     frees_values: AtomicBool,
-    /// True if each state holds an `Arc` of this cache, which is one way to rule that danger out.
-    /// With several threads it is false, because they would contend for the reference count.
+    /// True if each state holds an `Arc` of this cache, as in a search with one thread.
     pub(crate) is_kept_by_states: bool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     /// Each thread's most recent reactions, in front of `reactions`.

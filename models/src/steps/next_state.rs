@@ -4,11 +4,12 @@
 //! file computes the rest, as two differences (`state::delta`):
 //!
 //! 1. `core_delta` has the faults, the clients' history, the messages to send, and any violation.
-//!    It depends only on the *core*: the state without its network and its remaining bounds. Many
-//!    states share a core, so the engine can cache this part.
 //! 2. `network_delta` has the messages that leave the network. It is computed for each state.
 //!
 //! `AnyCluster::apply` then builds the next state from the two.
+//!
+//! The two are separate so that the first can be cached. The *core* of a state is all but its
+//! network and its remaining bounds, and many states share a core.
 //!
 //! A message is *dead* if the system declares that it can no longer affect its receiver, such as a
 //! vote for an old term. That declaration is always verified:
@@ -39,8 +40,16 @@ impl AnyModel {
         state.apply(action, &core, network)
     }
 
-    /// Returns the effect of an action on the core of a state. The effect depends only on the core
-    /// and on the node's reaction.
+    /// Returns the effect of an action on the core of a state.
+    ///
+    /// The engine caches the result. Its key (`effect_key`) consists of the core, the node, the
+    /// reaction, whether the step is a crash or a request (and of which operation), and whether its
+    /// responses are lost. The code below also looks beyond the core, which is safe in each case:
+    ///
+    /// - `Stuck` asks whether messages can be lost. A step without a reaction is never cached.
+    /// - `check_rules` may read anything. A reaction that breaks a rule is never cached.
+    /// - `check_dead_message` reads the delivered message. That matters only if the reaction has an
+    ///   effect, and such a reaction belongs to one message. So the key implies the message.
     pub(crate) fn core_delta(&self, state: &AnyCluster, action: &Action) -> CoreDelta {
         let mut core = CoreDelta::unchanged(state);
         // A panic in the system's code is a violation, and any partial effect is discarded.
@@ -60,8 +69,8 @@ impl AnyModel {
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
-        // `meetings` records which kinds of events occur together on one path, such as a crash and
-        // a read. A default check chooses its further searches by that.
+        // Record the kind of this step. A default check prefers to widen the searches that have
+        // many kinds of steps.
         if let Some(meetings) = &self.meetings {
             meetings.note_step(state, action);
         }
@@ -91,6 +100,9 @@ impl AnyModel {
             core.sent = self.live_messages(state, core.halted, &outcome);
         }
         // With unlimited duplicates, the network is a set, which holds one copy of each message.
+        // A second copy can arise in two ways. The step may send the same message twice, which
+        // `merge_sent` handles here. Or it may send one that is already in flight. That depends on
+        // the network, so `network_delta` handles it.
         if self.is_network_set {
             core.merge_sent(action);
         }
@@ -116,10 +128,13 @@ impl AnyModel {
             if applies {
                 self.break_property(core, violation.clone());
             } else {
-                // The step breaks the rule, and only the condition excuses it. One shortcut
-                // completes a disk write at once, and so skips the states in which the node still
-                // waits for it. The condition might hold in those. Report `MACHINES`, the nodes'
-                // state machines, as read, which turns that shortcut off.
+                // The step breaks the rule, and only the condition excuses it. The shortcut
+                // `HarmlessPersists` completes a disk write at once, and so skips the states in
+                // which the node still waits for it. The condition might hold in those, so the
+                // search must restart without that shortcut.
+                //
+                // Shortcuts are turned off by reads. So report a read of the nodes' state machines,
+                // even if there was none. That read turns off only this shortcut.
                 self.note_read(Parts::MACHINES);
             }
         }
@@ -205,7 +220,8 @@ impl AnyModel {
                 envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
         }
-        // Remove the messages that the step sends again, so that the set keeps one copy of each.
+        // If the step sends a message that is already in flight, remove the old copy. The new copy
+        // takes its place in the set.
         if self.is_network_set {
             delta.remove_resent(&state.network, action, core);
         }

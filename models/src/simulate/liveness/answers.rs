@@ -13,7 +13,7 @@ use tribunal_machine::NodeId;
 
 use crate::definition::system::{IS_ANSWERED, Violation};
 use crate::simulate::clients::ClientLoad;
-use crate::simulate::phase::SimPhase;
+use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::RngStream;
 use crate::simulate::world::SimCluster;
 
@@ -57,16 +57,16 @@ impl LivenessPhase<'_> {
     /// Runs the cluster without new requests until the healed nodes have answered the old ones.
     pub(super) fn await_owed_answers(&self, world: SimCluster) -> Option<LivenessResult> {
         let core = core_or_all(&world, self.core);
-        let mut phase = self.begin(world, RngStream::Calm, ClientLoad::Awaiting(core.clone()));
-        phase.run_to_end(self.stopped).then_some(())?;
-        if phase.world.broken.is_some() {
-            return Some((phase, None));
+        let mut event_loop = self.begin(world, RngStream::Calm, ClientLoad::Awaiting(core.clone()));
+        event_loop.run_to_end(self.stopped).then_some(())?;
+        if event_loop.world.broken.is_some() {
+            return Some((event_loop, None));
         }
 
-        let owed = phase.world.owed_answer(&core);
+        let owed = event_loop.world.owed_answer(&core);
         let stall =
-            owed.and_then(|it| overdue_answer(&phase, &core, it, "before the faults ended"));
-        Some((phase, stall))
+            owed.and_then(|it| overdue_answer(&event_loop, &core, it, "before the faults ended"));
+        Some((event_loop, stall))
     }
 }
 
@@ -85,29 +85,29 @@ pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
         };
         // The simulation's fixed list of operations may be used up. So send one of them again,
         // outside the clients' history.
-        calm.phase.repeat(operation, node);
+        calm.event_loop.repeat(operation, node);
     }
 
     calm.await_answers()?;
-    calm.phase.counts.reach(ALL_ANSWER);
+    calm.event_loop.counts.reach(ALL_ANSWER);
     Ok(())
 }
 
 /// Returns the stall of a node that has not answered in time, unless the client may wait forever.
 /// `received` says for the message when the request arrived, as in "before the faults ended".
 pub(super) fn overdue_answer(
-    phase: &SimPhase,
+    event_loop: &EventLoop,
     core: &[NodeId],
     (operation, node): (usize, NodeId),
     received: &str,
 ) -> Option<Stall> {
     // The system decides from the history whether a client may wait. A request that was sent
     // outside the history is missing there, so mark it as owed in a copy.
-    let mut state = phase.world.state.clone();
+    let mut state = event_loop.world.state.clone();
     let (history, _) = state.history.make_mut().parts_mut();
     history.operations[operation].mark_owed_by(node);
 
-    let system = &phase.world.model.system;
+    let system = &event_loop.world.model.system;
     if system.may_wait(&state) {
         return None;
     }
@@ -116,12 +116,12 @@ pub(super) fn overdue_answer(
         "{} are up and connected, but within {:?} of virtual time {node} does not answer a \
          request that it received {received}: {}{}",
         names_of(core),
-        time_limit(phase),
+        time_limit(event_loop),
         system.describe_operation(operation),
-        silence_hint(phase, core),
+        silence_hint(event_loop, core),
     );
     Some(Stall::new(
-        phase,
+        event_loop,
         Violation::new(IS_ANSWERED, why),
         Some(node),
     ))

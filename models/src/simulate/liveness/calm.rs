@@ -19,7 +19,7 @@ use tribunal_machine::NodeId;
 use crate::definition::system::Violation;
 use crate::simulate::clients::ClientLoad;
 use crate::simulate::counts::Counts;
-use crate::simulate::phase::{RunRecord, SimPhase};
+use crate::simulate::event_loop::{EventLoop, RunRecord};
 use crate::simulate::repeats::Repeats;
 use crate::simulate::rng::RngStream;
 use crate::simulate::swarm::Micros;
@@ -33,8 +33,8 @@ use super::{LivenessPhase, core_or_all};
 pub(super) struct CalmCluster<'a> {
     /// The options that all stages share.
     pub(super) liveness: &'a LivenessPhase<'a>,
-    /// The event loop of this stage, with its cluster (`world`).
-    pub(super) phase: SimPhase,
+    /// Runs the copy of the cluster, which is its `world`.
+    pub(super) event_loop: EventLoop,
     /// The nodes that are healed.
     pub(super) core: Vec<NodeId>,
 }
@@ -60,8 +60,8 @@ impl<'a> CalmCluster<'a> {
 
     /// Returns an independent copy.
     pub(super) fn fork(&mut self) -> Self {
-        let repeats = self.phase.repeats().clone();
-        Self::copy_of(self.liveness, &self.phase.world, repeats)
+        let repeats = self.event_loop.repeats().clone();
+        Self::copy_of(self.liveness, &self.event_loop.world, repeats)
     }
 
     fn copy_of(
@@ -76,57 +76,57 @@ impl<'a> CalmCluster<'a> {
         repeats.leaders = core.clone();
         repeats.leaders.retain(|node| world.leads(*node));
 
-        let phase = liveness.begin(world, RngStream::Calm, ClientLoad::Repeats(repeats));
+        let event_loop = liveness.begin(world, RngStream::Calm, ClientLoad::Repeats(repeats));
         CalmCluster {
             liveness,
-            phase,
+            event_loop,
             core,
         }
     }
 
     /// The healed nodes that have not stopped for good.
     pub(super) fn live_nodes(&self) -> Vec<NodeId> {
-        let running = self.phase.world.state.running();
+        let running = self.event_loop.world.state.running();
         running.filter(|node| self.core.contains(node)).collect()
     }
 
     /// Returns whether the system promises that each node of this core answers every request.
     pub(super) fn must_answer(&self) -> bool {
-        let world = &self.phase.world;
+        let world = &self.event_loop.world;
         world.model.system.must_answer(&world.state, &self.core)
     }
 
     /// Chooses a planned operation at random, if there is one.
     pub(super) fn draw_operation(&mut self) -> Option<usize> {
-        let last = self.phase.world.model.plan.len().checked_sub(1)?;
-        Some(self.phase.rng.between(0, last as u64) as usize)
+        let last = self.event_loop.world.model.plan.len().checked_sub(1)?;
+        Some(self.event_loop.rng.between(0, last as u64) as usize)
     }
 
     /// The length of `count` election timeouts.
     pub(super) fn timeouts(&self, count: u64) -> Micros {
-        count * self.phase.conditions.election_timeout
+        count * self.event_loop.conditions.election_timeout
     }
 
     /// Lets time pass.
     pub(super) fn wait(&mut self, time: Micros) -> StageResult {
-        let end = self.phase.now + time;
+        let end = self.event_loop.now + time;
         // Go on until `end`, even if no request is open.
-        self.phase.repeats().is_awaiting = false;
+        self.event_loop.repeats().is_awaiting = false;
         self.run_until(end)?;
-        self.phase.now = end;
+        self.event_loop.now = end;
         Ok(())
     }
 
     /// Waits until every request is answered. Fails if the time limit of the stage passes first.
     pub(super) fn await_answers(&mut self) -> StageResult {
         // Stop as soon as no request is open.
-        self.phase.repeats().is_awaiting = true;
-        self.run_until(self.phase.now + self.phase.conditions.duration)?;
+        self.event_loop.repeats().is_awaiting = true;
+        self.run_until(self.event_loop.now + self.event_loop.conditions.duration)?;
 
-        let Some(request) = self.phase.repeats().open.values().next().copied() else {
+        let Some(request) = self.event_loop.repeats().open.values().next().copied() else {
             return Ok(());
         };
-        match overdue_answer(&self.phase, &self.core, request, "after the faults") {
+        match overdue_answer(&self.event_loop, &self.core, request, "after the faults") {
             Some(stall) => Err(StageEnd::Stalled(stall.into())),
             // The system says that this client may wait forever.
             None => Err(StageEnd::Excused),
@@ -135,12 +135,15 @@ impl<'a> CalmCluster<'a> {
 
     fn run_until(&mut self, end: Micros) -> StageResult {
         let steps_max = u64::MAX;
-        if !self.phase.run_until(steps_max, end, self.liveness.stopped) {
+        if !self
+            .event_loop
+            .run_until(steps_max, end, self.liveness.stopped)
+        {
             return Err(StageEnd::Stopped);
         }
         // No property is checked in the copy, so the only possible violation is that a node has
         // panicked.
-        match self.phase.world.broken.clone() {
+        match self.event_loop.world.broken.clone() {
             Some(violation) => Err(self.stalled(violation, None)),
             None => Ok(()),
         }
@@ -161,7 +164,7 @@ impl<'a> CalmCluster<'a> {
         counts: &mut Counts,
         record: &mut RunRecord,
     ) -> Option<Option<Stall>> {
-        counts.add_phase(&self.phase.counts);
+        counts.add_loop(&self.event_loop.counts);
         let stall = match result {
             Ok(()) | Err(StageEnd::Excused) => return Some(None),
             Err(StageEnd::Stopped) => return None,
@@ -174,13 +177,13 @@ impl<'a> CalmCluster<'a> {
             if is_from_heal {
                 lines.clear();
             }
-            lines.extend(self.phase.record.lines.unwrap_or_default());
+            lines.extend(self.event_loop.record.lines.unwrap_or_default());
         }
         Some(Some(*stall))
     }
 
     /// Ends the stage with a violation. `node` is the one that is stuck, if that is known.
     pub(super) fn stalled(&self, violation: Violation, node: Option<NodeId>) -> StageEnd {
-        StageEnd::Stalled(Stall::new(&self.phase, violation, node).into())
+        StageEnd::Stalled(Stall::new(&self.event_loop, violation, node).into())
     }
 }

@@ -11,7 +11,7 @@ use tribunal_machine::NodeId;
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::AnyProperty;
 use crate::simulate::clients::{ClientLoad, SettlingAim};
-use crate::simulate::phase::SimPhase;
+use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::RngStream;
 use crate::simulate::world::SimCluster;
 
@@ -35,39 +35,39 @@ impl LivenessPhase<'_> {
         // Other stages heal only the nodes in `core`. An empty list there stands for all nodes.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let load = ClientLoad::Awaiting(Vec::new());
-        let mut phase = all_healed.begin(world, RngStream::Calm, load);
+        let mut event_loop = all_healed.begin(world, RngStream::Calm, load);
         // Stop the clients, and let time pass without waiting for any condition.
-        phase.begin_settling(SettlingAim::None);
+        event_loop.begin_settling(SettlingAim::None);
 
-        let unjudged = UNJUDGED_TIMEOUTS * phase.conditions.election_timeout;
+        let unjudged = UNJUDGED_TIMEOUTS * event_loop.conditions.election_timeout;
         let steps_max = u64::MAX;
-        let is_stopped = !phase.run_until(steps_max, unjudged, self.stopped);
+        let is_stopped = !event_loop.run_until(steps_max, unjudged, self.stopped);
         if is_stopped {
             return None;
         }
 
-        let properties = phase.world.model.properties.clone();
+        let properties = event_loop.world.model.properties.clone();
         for property in properties.iter().filter(|it| self.judges_end(it)) {
-            phase.begin_settling(SettlingAim::End(property.index));
-            let is_stopped = !phase.run_to_end(self.stopped);
+            event_loop.begin_settling(SettlingAim::End(property.index));
+            let is_stopped = !event_loop.run_to_end(self.stopped);
             if is_stopped {
                 return None;
             }
             // A step has violated a safety property. The caller finds that in the cluster.
-            if phase.world.broken.is_some() {
+            if event_loop.world.broken.is_some() {
                 break;
             }
-            if let Some(stall) = missed_end(&phase, property) {
-                return Some((phase, Some(stall)));
+            if let Some(stall) = missed_end(&event_loop, property) {
+                return Some((event_loop, Some(stall)));
             }
         }
-        Some((phase, None))
+        Some((event_loop, None))
     }
 }
 
 /// Returns the stall for a property of the final state that still does not hold.
-fn missed_end(phase: &SimPhase, property: &AnyProperty) -> Option<Stall> {
-    let world = &phase.world;
+fn missed_end(event_loop: &EventLoop, property: &AnyProperty) -> Option<Stall> {
+    let world = &event_loop.world;
     // With no nodes named, the property judges the whole cluster.
     let judged = world.model.system.judge(property.index, &world.state, &[]);
     let reason = judged.err()?;
@@ -76,8 +76,12 @@ fn missed_end(phase: &SimPhase, property: &AnyProperty) -> Option<Stall> {
     let why = format!(
         "all nodes are up and connected, and clients have stopped, but after {:?} of virtual time \
          {reason}{}",
-        time_limit(phase),
-        silence_hint(phase, &all)
+        time_limit(event_loop),
+        silence_hint(event_loop, &all)
     );
-    Some(Stall::new(phase, Violation::new(property.name, why), None))
+    Some(Stall::new(
+        event_loop,
+        Violation::new(property.name, why),
+        None,
+    ))
 }

@@ -29,7 +29,7 @@ const REQUESTS_PER_TIMEOUT: u64 = 5;
 
 /// Runs the stage on `calm`, a copy of the cluster without faults. Its `core` has the healed nodes.
 pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
-    let world = &calm.phase.world;
+    let world = &calm.event_loop.world;
     if !world
         .model
         .system
@@ -40,27 +40,27 @@ pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
 
     for _ in 0..ROUNDS {
         // `repeats()` has what the stage's clients have observed, including changes of the leader.
-        let deposed_before = calm.phase.repeats().deposed.len();
+        let deposed_before = calm.event_loop.repeats().deposed.len();
         run_round(calm)?;
 
-        let seen = calm.phase.repeats();
+        let seen = calm.event_loop.repeats();
         if seen.deposed.len() == deposed_before {
             // Without any leader, the property was not tested.
             if !seen.leaders.is_empty() {
-                calm.phase.counts.reach(WATCHED);
+                calm.event_loop.counts.reach(WATCHED);
             }
             return Ok(());
         }
     }
 
-    let deposed = calm.phase.repeats().deposed.clone();
+    let deposed = calm.event_loop.repeats().deposed.clone();
     let last = deposed[deposed.len() - 1];
     let why = format!(
         "{} are up and connected, but a leader loses its office {} times within {:?} of virtual \
          time; the last one is {last}",
         names_of(&calm.core),
         deposed.len(),
-        Duration::from_micros(calm.phase.now),
+        Duration::from_micros(calm.event_loop.now),
     );
     Err(calm.stalled(Violation::new(LEADER_STAYS, why), Some(last)))
 }
@@ -68,10 +68,10 @@ pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
 /// Sends requests to the leader for half a round, and leaves it idle for the other half.
 fn run_round(calm: &mut CalmCluster<'_>) -> StageResult {
     for _ in 0..HALF_ROUND * REQUESTS_PER_TIMEOUT {
-        let leader = calm.phase.repeats().leaders.last().copied();
+        let leader = calm.event_loop.repeats().leaders.last().copied();
         if let (Some(leader), Some(operation)) = (leader, calm.draw_operation()) {
             // Send the operation to the leader, outside the history.
-            calm.phase.repeat(operation, leader);
+            calm.event_loop.repeat(operation, leader);
         }
         calm.wait(calm.timeouts(1) / REQUESTS_PER_TIMEOUT)?;
     }

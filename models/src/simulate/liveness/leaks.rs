@@ -77,13 +77,13 @@ pub(super) fn measure_a_node(calm: &mut CalmCluster<'_>) -> StageResult {
     };
 
     let leak = trial.find_leak(calm)?;
-    calm.phase.counts.reach(MEASURED);
+    calm.event_loop.counts.reach(MEASURED);
     let Some([earlier, later]) = leak else {
         return Ok(());
     };
 
     // The node's last messages say nothing about a leak.
-    calm.phase.record.messages = None;
+    calm.event_loop.record.messages = None;
     let why = trial.describe(&earlier, &later);
     Err(calm.stalled(Violation::new(STATE_IS_BOUNDED, why), None))
 }
@@ -122,13 +122,13 @@ impl LeakTrial {
             return None;
         }
         let nodes = calm.live_nodes();
-        let node = *calm.phase.rng.pick(&nodes)?;
+        let node = *calm.event_loop.rng.pick(&nodes)?;
 
-        let count = calm.phase.rng.between(1, DIFFERENT_MAX);
+        let count = calm.event_loop.rng.between(1, DIFFERENT_MAX);
         let operations: Option<Vec<usize>> = (0..count).map(|_| calm.draw_operation()).collect();
         let operations = operations?;
 
-        let growth = calm.phase.world.model.system.growth(&operations);
+        let growth = calm.event_loop.world.model.system.growth(&operations);
         (growth != Growth::Anything).then_some(LeakTrial {
             node,
             operations,
@@ -200,16 +200,16 @@ impl LeakTrial {
 
         let mut operations = self.operations.iter().copied().cycle();
         for _ in 0..count / BATCH {
-            calm.phase.repeats().refused.clear();
+            calm.event_loop.repeats().refused.clear();
             for operation in operations.by_ref().take(BATCH) {
                 // Send the operation outside the clients' history. `repeats()` has the results.
-                calm.phase.repeat(operation, self.node);
+                calm.event_loop.repeat(operation, self.node);
             }
             calm.await_answers()?;
 
-            for operation in std::mem::take(&mut calm.phase.repeats().refused) {
+            for operation in std::mem::take(&mut calm.event_loop.repeats().refused) {
                 for node in &others {
-                    calm.phase.repeat(operation, *node);
+                    calm.event_loop.repeat(operation, *node);
                 }
             }
             calm.await_answers()?;
@@ -225,13 +225,13 @@ impl LeakTrial {
         rest: u64,
     ) -> StageResult<Measurement> {
         calm.wait(calm.timeouts(rest))?;
-        let node = calm.phase.world.state.node(self.node).clone();
+        let node = calm.event_loop.world.state.node(self.node).clone();
         let restarted = match self.growth {
             Growth::Nothing => None,
             _ => Some(self.restarted_node(calm, rest)?),
         };
 
-        let system = &calm.phase.world.model.system;
+        let system = &calm.event_loop.world.model.system;
         let size = system.size(&node);
         // The excess is the memory that a restart frees or, if nothing may grow, the whole size.
         let excess = match &restarted {
@@ -255,7 +255,7 @@ impl LeakTrial {
     ) -> StageResult<Shared<AnyNode>> {
         let mut copy = calm.fork();
         match self.restart_and_serve(&mut copy, rest) {
-            Ok(()) => Ok(copy.phase.world.state.node(self.node).clone()),
+            Ok(()) => Ok(copy.event_loop.world.state.node(self.node).clone()),
             // The restart is only a means of measuring. The user may have turned crashes off, so a
             // failure after it must not be reported. End the stage without a result instead.
             Err(StageEnd::Stalled(_)) => Err(StageEnd::Excused),
@@ -265,9 +265,9 @@ impl LeakTrial {
 
     fn restart_and_serve(&self, calm: &mut CalmCluster<'_>, rest: u64) -> StageResult {
         // All pending writes survive.
-        let kept = calm.phase.world.state.node(self.node).outstanding;
+        let kept = calm.event_loop.world.state.node(self.node).outstanding;
         let is_damaged = false;
-        calm.phase
+        calm.event_loop
             .take_step(ModelStep::crash(self.node, kept, is_damaged));
         calm.wait(calm.timeouts(rest))?;
 

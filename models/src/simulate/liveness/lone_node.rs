@@ -42,14 +42,14 @@ const TIMEOUTS: u64 = 8;
 pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
     // Losing the folder takes a crash, so a simulation whose faults include none skips the stage.
     let has_kills = calm.liveness.conditions.faults.contains(&Fault::Kill);
-    let has_peers = calm.phase.world.state.size() > 1;
+    let has_peers = calm.event_loop.world.state.size() > 1;
     let nodes = calm.live_nodes();
-    let picked = calm.phase.rng.pick(&nodes);
+    let picked = calm.event_loop.rng.pick(&nodes);
     let Some(&node) = picked.filter(|_| has_kills && has_peers) else {
         return Ok(());
     };
 
-    let guard = calm.phase.world.model.system.folder_guard(node);
+    let guard = calm.event_loop.world.model.system.folder_guard(node);
     if matches!(guard, FolderGuard::OnlyPeers | FolderGuard::Off) {
         return Ok(());
     }
@@ -57,27 +57,33 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
     let server_refuses_clients = empty_folder().holds_clients(guard);
     if !server_refuses_clients {
         // The other nodes play no part, and their steps would only take time.
-        for peer in calm.phase.world.state.nodes().filter(|peer| *peer != node) {
-            calm.phase.faults.mark_gone(peer);
-            calm.phase.faults.sever(node, peer);
+        for peer in calm
+            .event_loop
+            .world
+            .state
+            .nodes()
+            .filter(|peer| *peer != node)
+        {
+            calm.event_loop.faults.mark_gone(peer);
+            calm.event_loop.faults.sever(node, peer);
         }
-        calm.phase.take_step(ModelStep::folder_loss(node));
+        calm.event_loop.take_step(ModelStep::folder_loss(node));
 
         for _ in 0..TIMEOUTS {
             if let Some(operation) = calm.draw_operation() {
                 // `repeat` sends an operation without adding it to the clients' history.
                 // `repeats()` below tells whether any such request has succeeded.
-                calm.phase.repeat(operation, node);
+                calm.event_loop.repeat(operation, node);
             }
             calm.wait(calm.timeouts(1))?;
         }
     }
 
-    if calm.phase.repeats().has_succeeded {
+    if calm.event_loop.repeats().has_succeeded {
         let why =
             format!("{node} starts with an empty folder and reaches no peer, but serves a client");
         return Err(calm.stalled(Violation::new(SERVES_NOBODY, why), Some(node)));
     }
-    calm.phase.counts.reach(LEFT_ALONE);
+    calm.event_loop.counts.reach(LEFT_ALONE);
     Ok(())
 }

@@ -1,5 +1,9 @@
 //! The liveness phase of a simulation: checks that the cluster recovers once all faults have ended.
 //!
+//! A simulation has several such phases (`seed.rs`). The earlier ones interrupt the faults, and run
+//! on a copy of the cluster, because a later restart could unblock a stuck cluster and hide the
+//! bug. The *last* one follows all faults.
+//!
 //! At the *heal*, the faults end for a *core* of the nodes, and all other nodes are gone. The phase
 //! then runs a series of *stages*. Each tests one property within its own limit of virtual time. A
 //! stage that runs out of time has found a *stall*, which ends the phase.
@@ -8,24 +12,21 @@
 //! left. Each later stage runs on its own copy, so they do not disturb each other. In the order of
 //! execution:
 //!
-//! | stage | begins | only if | file |
-//! |---|---|---|---|
-//! | the core completes an operation | at the heal | | `progress.rs` |
-//! | all open work is finished | after that | | `progress.rs` |
-//! | the system's properties of the final state hold, with all nodes back | at the heal | | `ends.rs` |
-//! | requests from the time of faults are answered | at the heal | | `answers.rs` |
-//! | each node answers a new request | at the heal, and again when settled | thorough | `answers.rs` |
-//! | a leader stays | when settled | thorough | `leaders.rs` |
-//! | a node's state does not grow | when settled | thorough | `leaks.rs` |
-//! | a node that has lost its data serves no client | when settled | thorough | `lone_node.rs` |
-//! | a majority takes a write in a partial partition | at the heal, or when settled | `is_last` | `partial.rs` |
+//! | stage | property | begins | phases | file |
+//! |---|---|---|---|---|
+//! | the core completes an operation | `PROGRESS` | at the heal | all | `progress.rs` |
+//! | all open work is finished | `LEFT_BEHIND` | after that | all | `progress.rs` |
+//! | the final state is right, with all nodes back | the system's own | at the heal | all | `ends.rs` |
+//! | requests from the time of faults are answered | `IS_ANSWERED` | at the heal | all | `answers.rs` |
+//! | each node answers a new request | `IS_ANSWERED` | at the heal, and again when settled | thorough | `answers.rs` |
+//! | a leader stays | `LEADER_STAYS` | when settled | thorough | `leaders.rs` |
+//! | a node's state does not grow | `STATE_IS_BOUNDED` | when settled | thorough | `leaks.rs` |
+//! | a node that has lost its data serves no client | `SERVES_NOBODY` | when settled | thorough | `lone_node.rs` |
+//! | a majority takes a write in a partial partition | `TAKES_WRITES` | at the heal, or when settled | last | `partial.rs` |
 //!
-//! The stages marked *thorough* take a few times as long as the rest of a simulation, so only some
-//! simulations have them. They send their own requests, on a `CalmCluster`: a copy of the cluster
-//! without faults.
-//!
-//! A `SimPhase` is not such a liveness phase. It is one event loop in virtual time, with its
-//! cluster (`world`), and a stage runs in one.
+//! The stages marked *thorough* take a few times as long as the rest of a simulation, so only the
+//! last phase of some simulations has them. They send their own requests, on a `CalmCluster`: a
+//! copy of the cluster without faults.
 //!
 //! After a violation, the simulator *shortens* the counterexample. It leaves out steps before the
 //! heal, and repeats this phase to see whether the violation remains.
@@ -54,7 +55,7 @@ pub(super) use self::lone_node::SERVES_NOBODY;
 pub use self::progress::PROGRESS;
 use self::stall::Stall;
 use super::clients::ClientLoad;
-use super::phase::SimPhase;
+use super::event_loop::EventLoop;
 use super::rng::{RngStream, SimRng};
 use super::seed::Keeping;
 use super::swarm::SwarmConfig;
@@ -73,8 +74,7 @@ pub(super) struct LivenessPhase<'a> {
     /// The kind of record that the phase keeps of its steps, such as none or a line for each.
     pub(super) keeping: Keeping,
     pub(super) is_thorough: bool,
-    /// True if this is the last liveness phase of its simulation. The others interrupt the faults,
-    /// and run on a copy of the cluster.
+    /// True if this is the last liveness phase of its simulation.
     pub(super) is_last: bool,
     /// The violated property, while its counterexample is shortened. The phase then runs after each
     /// shorter candidate, so it skips the stages that cannot find this violation.
@@ -84,8 +84,9 @@ pub(super) struct LivenessPhase<'a> {
 }
 
 /// The result of some stages: the event loop, which has their counts and their record of steps, and
-/// the stall, if any. A violated invariant is in the loop's `world.broken` instead.
-pub(super) type LivenessResult = (SimPhase, Option<Stall>);
+/// the stall, if any. A violated invariant is instead in the loop's cluster, as
+/// `world.broken`.
+pub(super) type LivenessResult = (EventLoop, Option<Stall>);
 
 /// A stage of a thorough phase.
 type CalmStage = fn(&mut CalmCluster<'_>) -> StageResult;
@@ -95,45 +96,47 @@ impl LivenessPhase<'_> {
     pub(super) fn run(&self, world: SimCluster) -> Option<LivenessResult> {
         // Later stages start again from the state at the heal.
         let at_heal = world.fork();
-        let (mut phase, stall) = self.serve_and_settle(world)?;
-        if phase.world.broken.is_some() || stall.is_some() {
-            return Some((phase, stall));
+        let (mut settled, stall) = self.serve_and_settle(world)?;
+        if settled.world.broken.is_some() || stall.is_some() {
+            return Some((settled, stall));
         }
 
         let properties = &at_heal.model.properties;
         if properties.iter().any(|it| self.judges_end(it)) {
             let (mut ended, stall) = self.await_end(at_heal.fork())?;
             if ended.world.broken.is_some() || stall.is_some() {
-                ended.counts.add_phase(&phase.counts);
+                ended.counts.add_loop(&settled.counts);
                 return Some((ended, stall));
             }
-            phase.counts.add_phase(&ended.counts);
+            settled.counts.add_loop(&ended.counts);
         }
 
-        if self.must_await_answers(&at_heal, &phase.world) {
+        if self.must_await_answers(&at_heal, &settled.world) {
             let (mut waited, stall) = self.await_owed_answers(at_heal.fork())?;
             if waited.world.broken.is_some() || stall.is_some() {
-                waited.counts.add_phase(&phase.counts);
+                waited.counts.add_loop(&settled.counts);
                 return Some((waited, stall));
             }
-            phase.counts.add_phase(&waited.counts);
+            settled.counts.add_loop(&waited.counts);
         }
 
         if self.is_thorough {
-            let (settled, stall) = self.run_calm_stages(&at_heal, phase)?;
+            let (with_counts, stall) = self.run_calm_stages(&at_heal, settled)?;
+            // `world.broken` needs no test here. These stages leave the settled cluster unchanged.
+            // Their copies check no invariants, and they report a node's panic as a stall.
             if stall.is_some() {
-                return Some((settled, stall));
+                return Some((with_counts, stall));
             }
-            phase = settled;
+            settled = with_counts;
         }
-        self.run_partial_partition(&at_heal, phase)
+        self.run_partial_partition(&at_heal, settled)
     }
 
     /// Runs the stages of a thorough phase, each on its own copy of the cluster.
     fn run_calm_stages(
         &self,
         at_heal: &SimCluster,
-        mut settled: SimPhase,
+        mut settled: EventLoop,
     ) -> Option<LivenessResult> {
         let mut stages: Vec<(&str, &SimCluster, CalmStage)> = vec![
             (IS_ANSWERED, at_heal, answers::ask_each_node),
@@ -171,18 +174,18 @@ impl LivenessPhase<'_> {
 
     /// Starts the event loop of a stage, without faults. The nodes that were not healed are gone.
     /// `load` says what the clients do.
-    fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> SimPhase {
+    fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> EventLoop {
         let unhealed_nodes = self.unhealed_nodes(&world);
         let rng = SimRng::new(self.seed, stream);
         let conditions = self
             .conditions
             .fault_free(world.model.system.longest_wait());
-        let mut phase = SimPhase::new(world, conditions, rng, load);
+        let mut event_loop = EventLoop::new(world, conditions, rng, load);
         for node in unhealed_nodes {
-            phase.faults.mark_gone(node);
+            event_loop.faults.mark_gone(node);
         }
-        phase.record = self.keeping.empty_record();
-        phase
+        event_loop.record = self.keeping.empty_record();
+        event_loop
     }
 
     /// Returns the nodes that are not healed.

@@ -27,7 +27,7 @@ use tribunal_machine::quorum::majority;
 
 use crate::checking::judge::NO_PANIC;
 use crate::definition::system::{TAKES_WRITES, Violation};
-use crate::simulate::phase::SimPhase;
+use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::{RngStream, SimRng};
 use crate::simulate::swarm::Micros;
 use crate::simulate::world::SimCluster;
@@ -81,7 +81,7 @@ impl LivenessPhase<'_> {
     pub(super) fn run_partial_partition(
         &self,
         at_heal: &SimCluster,
-        mut settled: SimPhase,
+        mut settled: EventLoop,
     ) -> Option<LivenessResult> {
         let rng = &mut SimRng::new(self.seed, RngStream::Links);
         if !self.has_partial_partition(at_heal, rng) {
@@ -141,10 +141,10 @@ struct PartialPartition {
 
 impl PartialPartition {
     fn draw(calm: &mut CalmCluster<'_>, rng: &mut SimRng) -> Self {
-        let all: Vec<NodeId> = calm.phase.world.state.nodes().collect();
+        let all: Vec<NodeId> = calm.event_loop.world.state.nodes().collect();
         let mut candidates = calm.live_nodes();
         if rng.chance(WITHOUT_LEADER_PERMILLE) {
-            let leader = calm.phase.repeats().leaders.last();
+            let leader = calm.event_loop.repeats().leaders.last();
             candidates.retain(|node| Some(node) != leader);
         }
         let connected = rng.sample(candidates, majority(all.len()));
@@ -170,37 +170,37 @@ impl PartialPartition {
         self.require_promise(calm)?;
         // The plan lists the simulation's operations, and any write among them will do. Without
         // one, there is nothing to test.
-        let plan = &calm.phase.world.model.plan;
+        let plan = &calm.event_loop.world.model.plan;
         let write_index = plan.iter().rposition(|operation| !operation.read);
         let write_index = write_index.ok_or(StageEnd::Excused)?;
 
         for (one, other) in &self.cut {
-            calm.phase.faults.sever(*one, *other);
+            calm.event_loop.faults.sever(*one, *other);
         }
-        calm.phase.record_line(&self.describe());
+        calm.event_loop.record_line(&self.describe());
         for timeouts in [TIMEOUTS_BEFORE_FIRST_WRITE, TIMEOUTS_BEFORE_SECOND_WRITE] {
             calm.wait(calm.timeouts(timeouts))?;
             self.await_write(calm, write_index)?;
         }
 
-        calm.phase.counts.reach(PARTITIONED);
+        calm.event_loop.counts.reach(PARTITIONED);
         Ok(())
     }
 
     /// Sends the planned write with this index again and again, until it succeeds or the time is
     /// up.
     fn await_write(&self, calm: &mut CalmCluster<'_>, write_index: usize) -> StageResult {
-        calm.phase.repeats().has_succeeded = false;
+        calm.event_loop.repeats().has_succeeded = false;
         let limit = time_limit(calm);
         let pause = calm.timeouts(1) / REQUESTS_PER_TIMEOUT;
         for attempt in 0..limit / pause {
             if attempt.is_multiple_of(TIMEOUTS_UNTIL_CLIENTS_GIVE_UP * REQUESTS_PER_TIMEOUT) {
-                calm.phase.repeats().open.clear();
+                calm.event_loop.repeats().open.clear();
             }
             self.request(calm, write_index);
             calm.wait(pause)?;
 
-            if calm.phase.repeats().has_succeeded {
+            if calm.event_loop.repeats().has_succeeded {
                 return Ok(());
             }
         }
@@ -218,7 +218,7 @@ impl PartialPartition {
     /// Ends the stage without a result (`Excused`) unless the system promises progress for this
     /// majority.
     fn require_promise(&self, calm: &CalmCluster<'_>) -> StageResult {
-        let world = &calm.phase.world;
+        let world = &calm.event_loop.world;
         if !world
             .model
             .system
@@ -233,17 +233,17 @@ impl PartialPartition {
     /// quorum. Without leaders, asks a random node of the majority.
     fn request(&self, calm: &mut CalmCluster<'_>, write_index: usize) {
         let live = calm.live_nodes();
-        let mut nodes = calm.phase.repeats().leaders.clone();
+        let mut nodes = calm.event_loop.repeats().leaders.clone();
         nodes.retain(|node| live.contains(node));
         if nodes.is_empty() {
-            nodes.extend(calm.phase.rng.pick(&self.connected));
+            nodes.extend(calm.event_loop.rng.pick(&self.connected));
         }
 
         for node in nodes {
             // Keep at most one request open at each node.
-            let mut open = calm.phase.repeats().open.values();
+            let mut open = calm.event_loop.repeats().open.values();
             if open.all(|(_, asked)| *asked != node) {
-                calm.phase.repeat(write_index, node);
+                calm.event_loop.repeat(write_index, node);
             }
         }
     }
@@ -262,7 +262,7 @@ impl PartialPartition {
 /// shorter candidate. The stall is known by then, so the usual limit will do.
 fn time_limit(calm: &CalmCluster<'_>) -> Micros {
     match calm.liveness.shortened_property {
-        Some(TAKES_WRITES) => calm.phase.conditions.duration,
-        _ => calm.phase.conditions.duration * TIME_LIMIT_FACTOR,
+        Some(TAKES_WRITES) => calm.event_loop.conditions.duration,
+        _ => calm.event_loop.conditions.duration * TIME_LIMIT_FACTOR,
     }
 }

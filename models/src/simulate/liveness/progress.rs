@@ -7,8 +7,6 @@
 //!
 //! A stage that runs out of time has found a *stall*. A step may also violate a safety property, as
 //! at any time. That ends the stage without a stall, and the caller finds it in `world.broken`.
-//!
-//! Both stages use one `SimPhase`, the event loop with its cluster.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +15,7 @@ use tribunal_machine::NodeId;
 use crate::definition::system::{LEFT_BEHIND, Violation};
 use crate::results::coverage::ActionKind;
 use crate::simulate::clients::{ClientLoad, SettlingAim};
-use crate::simulate::phase::SimPhase;
+use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::RngStream;
 use crate::simulate::world::SimCluster;
 
@@ -41,104 +39,108 @@ pub(super) const WITH_NODES_DOWN: (&str, &str) = (
 );
 
 impl LivenessPhase<'_> {
-    /// Runs both stages, and returns the phase with its stall, if it has one. Returns `None` if the
-    /// simulation was stopped.
+    /// Runs both stages in one event loop, and returns it with the stall, if any. Returns `None` if
+    /// the simulation was stopped.
     pub(super) fn serve_and_settle(&self, world: SimCluster) -> Option<LivenessResult> {
         // Clients send requests until one succeeds. They have asked for nothing yet, and the time
         // is 0.
         let asked = BTreeSet::new();
-        let mut phase = self.begin(
+        let mut event_loop = self.begin(
             world,
             RngStream::Liveness,
             ClientLoad::UntilSuccess { asked, at: 0 },
         );
         // Progress cannot be required without a core, or without an operation to request.
-        if self.core.is_empty() || !phase.has_operation_left() {
-            return self.settle(phase);
+        if self.core.is_empty() || !event_loop.has_operation_left() {
+            return self.settle(event_loop);
         }
 
-        let is_stopped = !phase.run_to_end(self.stopped);
+        let is_stopped = !event_loop.run_to_end(self.stopped);
         if is_stopped {
             return None;
         }
-        if phase.world.broken.is_some() {
-            return Some((phase, None));
+        if event_loop.world.broken.is_some() {
+            return Some((event_loop, None));
         }
-        if !phase.is_done() {
-            let stall = no_progress(&phase, self.core);
-            return Some((phase, Some(stall)));
+        if !event_loop.is_done() {
+            let stall = no_progress(&event_loop, self.core);
+            return Some((event_loop, Some(stall)));
         }
 
         // The report counts the simulations whose core made progress, and gives the slowest one's
         // time.
-        (phase.counts.healed, phase.counts.healed_slowest) = (1, phase.now);
-        if self.core.len() < phase.world.state.size() {
-            phase.counts.reach(WITH_NODES_DOWN);
+        (event_loop.counts.healed, event_loop.counts.healed_slowest) = (1, event_loop.now);
+        if self.core.len() < event_loop.world.state.size() {
+            event_loop.counts.reach(WITH_NODES_DOWN);
         }
-        self.settle(phase)
+        self.settle(event_loop)
     }
 
     /// Stops the clients, and waits until the healed nodes have left nothing behind.
-    fn settle(&self, mut phase: SimPhase) -> Option<LivenessResult> {
-        let healed = core_or_all(&phase.world, self.core);
-        phase.begin_settling(SettlingAim::NothingLeft(healed.clone()));
-        if phase.is_done() {
-            return Some((phase, None));
+    fn settle(&self, mut event_loop: EventLoop) -> Option<LivenessResult> {
+        let healed = core_or_all(&event_loop.world, self.core);
+        event_loop.begin_settling(SettlingAim::NothingLeft(healed.clone()));
+        if event_loop.is_done() {
+            return Some((event_loop, None));
         }
 
         // Reset the time to 0, so that this stage has its own limit. `restart_clock` also clears
         // all faults, so the nodes outside the core run again.
-        phase.restart_clock();
+        event_loop.restart_clock();
         // The report of a stall shows the last messages. Forget those of the first stage.
-        phase.record.messages = self.keeping.empty_record().messages;
+        event_loop.record.messages = self.keeping.empty_record().messages;
         // The other nodes have work to finish too, such as a leader that must notice that it is cut
         // off. So they run, but cannot reach anyone.
-        for node in self.unhealed_nodes(&phase.world) {
-            phase.faults.isolate(node);
+        for node in self.unhealed_nodes(&event_loop.world) {
+            event_loop.faults.isolate(node);
         }
-        phase.counts.reach(SETTLES);
-        let is_stopped = !phase.run_to_end(self.stopped);
+        event_loop.counts.reach(SETTLES);
+        let is_stopped = !event_loop.run_to_end(self.stopped);
         if is_stopped {
             return None;
         }
 
-        if phase.world.broken.is_some() || phase.is_done() {
-            return Some((phase, None));
+        if event_loop.world.broken.is_some() || event_loop.is_done() {
+            return Some((event_loop, None));
         }
-        let stall = left_behind(&phase, &healed);
-        Some((phase, stall))
+        let stall = left_behind(&event_loop, &healed);
+        Some((event_loop, stall))
     }
 }
 
 /// Describes the stall when no operation has completed. The counts show whether nodes tried in
 /// vain, or did not try at all.
-fn no_progress(phase: &SimPhase, core: &[NodeId]) -> Stall {
-    let count = |kind: ActionKind| phase.counts.actions[kind as usize];
+fn no_progress(event_loop: &EventLoop, core: &[NodeId]) -> Stall {
+    let count = |kind: ActionKind| event_loop.counts.actions[kind as usize];
     let why = format!(
         "{} are up and connected and the others are down, but no operation is answered within \
          {:?} of virtual time, while {} timers expire, {} messages arrive and {} disk writes \
          complete{}",
         names_of(core),
-        time_limit(phase),
+        time_limit(event_loop),
         count(ActionKind::Expire),
         count(ActionKind::Deliver) + count(ActionKind::Duplicate),
         count(ActionKind::Persist),
-        silence_hint(phase, core),
+        silence_hint(event_loop, core),
     );
 
     // The stall names a node that owes a client a response, if there is one.
-    let owing = phase.world.owed_answer(core).map(|(_, node)| node);
-    Stall::new(phase, Violation::new(PROGRESS, why), owing)
+    let owing = event_loop.world.owed_answer(core).map(|(_, node)| node);
+    Stall::new(event_loop, Violation::new(PROGRESS, why), owing)
 }
 
 /// Describes the stall if the nodes of `core` still have unfinished work.
-fn left_behind(phase: &SimPhase, core: &[NodeId]) -> Option<Stall> {
-    let left = phase.world.left_behind(core).err()?;
-    let (names, bound) = (names_of(core), time_limit(phase));
+fn left_behind(event_loop: &EventLoop, core: &[NodeId]) -> Option<Stall> {
+    let left = event_loop.world.left_behind(core).err()?;
+    let (names, bound) = (names_of(core), time_limit(event_loop));
     let why = format!("{names} are up and connected, but after {bound:?} of virtual time {left}");
 
-    let stuck = only_straggler(&phase.world, core);
-    Some(Stall::new(phase, Violation::new(LEFT_BEHIND, why), stuck))
+    let stuck = only_straggler(&event_loop.world, core);
+    Some(Stall::new(
+        event_loop,
+        Violation::new(LEFT_BEHIND, why),
+        stuck,
+    ))
 }
 
 /// The node without which nothing would be left behind, if there is exactly one.

@@ -11,8 +11,8 @@ use crate::definition::system::Violation;
 use crate::results::growth::truncate;
 use crate::results::path::StatePath;
 use crate::results::report::PathStep;
+use crate::simulate::event_loop::EventLoop;
 use crate::simulate::last_messages::LastMessages;
-use crate::simulate::phase::SimPhase;
 use crate::state::cluster::AnyCluster;
 use crate::steps::model::AnyModel;
 
@@ -31,13 +31,13 @@ pub(in crate::simulate) struct Stall {
 }
 
 impl Stall {
-    pub(super) fn new(phase: &SimPhase, violation: Violation, node: Option<NodeId>) -> Self {
+    pub(super) fn new(event_loop: &EventLoop, violation: Violation, node: Option<NodeId>) -> Self {
         Stall {
             violation,
             node,
-            model: Rc::clone(&phase.world.model),
-            end: phase.world.state.clone(),
-            messages: phase.record.messages.clone(),
+            model: Rc::clone(&event_loop.world.model),
+            end: event_loop.world.state.clone(),
+            messages: event_loop.record.messages.clone(),
         }
     }
 
@@ -64,8 +64,8 @@ impl Stall {
     }
 }
 
-pub(super) fn time_limit(phase: &SimPhase) -> Duration {
-    Duration::from_micros(phase.conditions.duration)
+pub(super) fn time_limit(event_loop: &EventLoop) -> Duration {
+    Duration::from_micros(event_loop.conditions.duration)
 }
 
 pub(super) fn names_of(nodes: &[NodeId]) -> String {
@@ -74,12 +74,12 @@ pub(super) fn names_of(nodes: &[NodeId]) -> String {
 
 /// Returns a clause for the end of a report's sentence, if the healed nodes in `core` have stopped
 /// trying or flood the network.
-pub(super) fn silence_hint(phase: &SimPhase, core: &[NodeId]) -> &'static str {
-    if phase.is_flooded() {
+pub(super) fn silence_hint(event_loop: &EventLoop, core: &[NodeId]) -> &'static str {
+    if event_loop.is_flooded() {
         return "; the messages multiply without end, so the wait was ended early";
     }
 
-    let state = &phase.world.state;
+    let state = &event_loop.world.state;
     let has_timers = core.iter().any(|node| !state.node(*node).timers.is_empty());
     if has_timers || state.network.messages().next().is_some() {
         return "";

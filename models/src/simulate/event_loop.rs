@@ -1,8 +1,8 @@
 //! The event loop of a simulation: takes the next event from a queue in virtual time, lets the
 //! cluster (`world`) take the matching step, and schedules the consequences.
 //!
-//! One `SimPhase` is one such loop, with its own virtual time. A simulation has a *safety phase*
-//! with faults, and then further phases without them, which test that the cluster recovers.
+//! A simulation runs several such loops, each with its own virtual time. The first is the *safety
+//! phase*, with faults. The others have no faults, and test that the cluster recovers.
 //!
 //! A network is either a *bag* of unordered messages, or has *sessions*: connections like those of
 //! TCP, with an ordered *lane* in each direction. All chances are in thousandths.
@@ -21,8 +21,8 @@
 //! 2. `handle_event` turns it into a step of the model, and `take_replay_step` takes that step.
 //! 3. `follow_up` schedules the consequences: the step's timers, disk writes and messages.
 //!
-//! This file handles the messages, timers and disks. `SimPhase` has further methods in `faults.rs`
-//! for faults, and in `clients.rs` for requests and for the end of a phase (`is_done`).
+//! This file handles the messages, timers and disks. `EventLoop` has further methods in `faults.rs`
+//! for faults, and in `clients.rs` for requests and for the end of the loop (`is_done`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,15 +46,15 @@ use super::rng::SimRng;
 use super::swarm::{Micros, SwarmConfig};
 use super::world::{SharedEnvelope, SimCluster, TakenStep};
 
-/// The number of messages in flight beyond which a phase ends. That is a hundred for each operation
+/// The number of messages in flight beyond which a loop ends. That is a hundred for each operation
 /// of the longest simulations, which have about 250.
 const IN_FLIGHT_MAX: usize = 25_000;
 
-/// The number of steps between two tests of whether the phase must end early.
+/// The number of steps between two tests of whether the loop must end early.
 const STEPS_BETWEEN_POLLS: u64 = 64;
 
-/// A running phase: the cluster, the virtual time, the scheduled events and the active faults.
-pub(super) struct SimPhase {
+/// A running cluster, with the virtual time, the scheduled events and the active faults.
+pub(super) struct EventLoop {
     pub(super) world: SimCluster,
     /// The delays, probabilities and faults of this simulation, chosen by its seed.
     pub(super) conditions: SwarmConfig,
@@ -62,7 +62,7 @@ pub(super) struct SimPhase {
     pub(super) now: Micros,
     pub(super) events: EventQueue,
     pub(super) faults: ActiveFaults,
-    /// The requests that clients send in this phase.
+    /// The requests that clients send in this loop.
     pub(super) load: ClientLoad,
     /// The cached operations that clients can request. `None` after the clients' history has
     /// changed.
@@ -94,7 +94,7 @@ pub(super) struct RunRecord {
     pub(super) messages: Option<LastMessages>,
 }
 
-impl SimPhase {
+impl EventLoop {
     /// Continues from the state of `world`, and schedules everything that is in progress again.
     pub(super) fn new(
         world: SimCluster,
@@ -102,9 +102,9 @@ impl SimPhase {
         rng: SimRng,
         load: ClientLoad,
     ) -> Self {
-        let mut phase = SimPhase::without_events(world, conditions, rng, load);
-        phase.schedule_everything();
-        phase
+        let mut event_loop = EventLoop::without_events(world, conditions, rng, load);
+        event_loop.schedule_everything();
+        event_loop
     }
 
     fn without_events(
@@ -114,7 +114,7 @@ impl SimPhase {
         load: ClientLoad,
     ) -> Self {
         let nodes = world.state.size();
-        SimPhase {
+        EventLoop {
             world,
             conditions,
             rng,
@@ -133,19 +133,19 @@ impl SimPhase {
         }
     }
 
-    /// Returns a copy of this phase, on which the caller can test a recovery while this one goes
+    /// Returns a copy of this loop, on which the caller can test a recovery while this one goes
     /// on. In the copy, crashed nodes are still down. It has no other faults, and no scheduled
     /// events.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
-        let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Random);
+        let mut fork = EventLoop::without_events(world, conditions, rng, ClientLoad::Random);
         fork.now = self.now;
         fork.faults = self.faults.only_crashes();
         fork.record = self.record.clone();
         fork
     }
 
-    /// Begins the phase again from the present state, without any fault.
+    /// Begins the loop again from the present state, without any fault.
     pub(super) fn restart_clock(&mut self) {
         (self.now, self.events) = (0, EventQueue::default());
         self.faults = ActiveFaults::none(self.world.state.size());
@@ -196,12 +196,12 @@ impl SimPhase {
         }
     }
 
-    /// Runs until the phase ends. Returns false if `stopped`.
+    /// Runs until the loop ends. Returns false if `stopped`.
     pub(super) fn run_to_end(&mut self, stopped: &dyn Fn() -> bool) -> bool {
         self.run_until(self.conditions.steps, self.conditions.duration, stopped)
     }
 
-    /// Runs for at most this many steps and this much time, both since the start of the phase.
+    /// Runs for at most this many steps and this much time, both since the start of the loop.
     /// Returns false if `stopped`, which says that this simulation is no longer needed.
     pub(super) fn run_until(
         &mut self,
@@ -289,7 +289,7 @@ impl SimPhase {
 
         // A node may refuse a request at once, as a follower does. Usually the request then counts
         // as not made, and its client asks another node. In some simulations the operation fails
-        // instead. That uses up one of a fixed number of operations, and later phases need theirs.
+        // instead. That uses up one of a fixed number of operations, and later loops need theirs.
         // So only the safety phase, which has the random load, allows it.
         let is_safety_phase = matches!(self.load, ClientLoad::Random);
         let do_refusals_fail = is_safety_phase && self.conditions.counts_refusals;
