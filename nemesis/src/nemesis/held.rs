@@ -1,7 +1,18 @@
-//! Faults that stay in place until their caller releases them, however long that takes.
+//! `HeldFault`: a handle with which a caller waits for a fault, or heals it.
 //!
-//! Such a fault runs like any other, with a length that never ends. Every wait of its task also
-//! watches for the release, so no kind of fault needs to know about it.
+//! Every fault runs in a task of its own, and gets such a handle, even a fault of a schedule. A
+//! fault heals when its length is over, or earlier if the caller *releases* it. To keep a fault in
+//! place until its release, `Nemesis::hold` and the steps of scenarios set its length to `ENDLESS`.
+//!
+//! The code of a fault never sees the handle, which is in a task-local variable. The nemesis's
+//! shared functions, such as the sleep `until`, watch it for the release, and advance its stage:
+//!
+//! | stage | begins when |
+//! |---|---|
+//! | `AwaitingTargets` | the task is spawned; the fault waits for its time, trigger point and nodes |
+//! | `Installing` | the fault has its targets (`note_begin`) |
+//! | `InPlace` | the fault first sleeps after that (`await_release`) |
+//! | `Over` | the task ends, in any stage (`OverGuard`) |
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,6 +37,7 @@ pub struct HeldFault(Arc<HoldState>);
 struct HoldState {
     stage: watch::Sender<Stage>,
     is_released: watch::Sender<bool>,
+    /// The longest time that a caller waits for the stage `InPlace`.
     install_limit: Duration,
 }
 
@@ -52,18 +64,18 @@ impl Nemesis {
     ) -> HeldFault {
         // A fault that goes node by node gets the time limit once for each node.
         let is_node_by_node = fault.targets.is_rolling() || fault.fault == FaultKind::Upgrade;
-        let steps = if is_node_by_node {
+        let installations = if is_node_by_node {
             self.core.cluster.nodes().len() as u32
         } else {
             1
         };
-        // The installation may take the wait for the targets, plus the longest time limit of the
-        // nemesis, `limits.all`.
-        let wait = latest.usual.saturating_duration_since(Instant::now());
+        // The fault may wait for its targets until `latest.usual`, its normal deadline to begin.
+        // Each installation may then take the longest time limit of the nemesis, `limits.all`.
+        let wait_for_targets = latest.usual.saturating_duration_since(Instant::now());
         let held = HeldFault(Arc::new(HoldState {
             stage: watch::Sender::new(Stage::AwaitingTargets),
             is_released: watch::Sender::new(false),
-            install_limit: wait + self.core.limits.all * steps,
+            install_limit: wait_for_targets + self.core.limits.all * installations,
         }));
 
         let task = self.fault_task(id, fault, origin, latest);
@@ -78,11 +90,12 @@ impl Nemesis {
 }
 
 impl HeldFault {
-    /// The length of a fault that waits for its release: longer than any run, and short enough for every
-    /// timer.
+    /// The length of a fault that waits for its release: longer than any run, and short enough for
+    /// every timer.
     pub const ENDLESS: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-    /// The time that a held fault waits for a node with its role. An election takes less.
+    /// The time that an `ENDLESS` fault waits for a target such as `leader` to exist. An election
+    /// takes less.
     pub const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Waits until the fault is in place or over. It is over if it was skipped, or if it ends by
@@ -95,9 +108,11 @@ impl HeldFault {
         }
     }
 
-    /// Like `await_in_place`, but only returns false if the fault takes too long to install. This
-    /// is for a caller that holds other faults, because this fault may not be able to end until
-    /// they are healed.
+    /// Waits until the fault is in place or over, and returns true. If the fault takes too long to
+    /// install, returns false, and neither releases it nor waits for its end.
+    ///
+    /// A caller that holds other faults needs this instead of `await_in_place`, because this fault
+    /// may not be able to end until they are healed.
     pub async fn is_in_place_in_time(&self) -> bool {
         let in_place = self.await_stage(Stage::InPlace);
         within(self.0.install_limit, in_place).await.is_some()
@@ -156,9 +171,9 @@ pub(crate) fn note_begin() {
     }
 }
 
-/// Waits for the release of this task's fault, or forever if it is not held.
+/// Waits for the release of this task's fault, or forever if the task runs no fault.
 ///
-/// Every pause in a fault's task calls this. A fault does not pause while it is being installed,
+/// Every sleep in a fault's task calls this. A fault does not sleep while it is being installed,
 /// only afterwards, to await its effect or its heal. So the first call after its beginning marks it
 /// as in place.
 pub(super) async fn await_release() {

@@ -35,9 +35,8 @@ pub(super) struct AimedFault<'a> {
     pub kind: FaultKind,
     pub event: TriggerEvent,
     pub plan: &'a FaultPlan,
-    /// The deadline for the wait: the latest time at which the fault may still begin. This has
-    /// nothing to do with system calls.
-    pub last_call: Instant,
+    /// The deadline for the wait: the latest time at which the fault may still begin.
+    pub latest_start: Instant,
 }
 
 impl NemesisCore {
@@ -95,7 +94,7 @@ impl NemesisCore {
     ) -> Result<Option<Node>, String> {
         tokio::select! {
             node = self.cluster.await_log_line(nodes, pattern) => node.map(Some),
-            _ = self.until(fault.last_call) => Ok(None),
+            _ = self.until(fault.latest_start) => Ok(None),
         }
     }
 
@@ -148,7 +147,7 @@ impl NemesisCore {
     async fn await_any(&self, calls: &[HeldCall], fault: AimedFault<'_>) -> Option<usize> {
         tokio::select! {
             (position, ()) = first(calls.iter().map(HeldCall::reached)) => Some(position),
-            _ = self.until(fault.last_call) => None,
+            _ = self.until(fault.latest_start) => None,
         }
     }
 

@@ -6,9 +6,24 @@
 //!   second fault                '── trigger point ── kill ── restart ── ready ── healed ──^
 //! ```
 //!
-//! A *claim* reserves a node for one fault. The second fault takes the claim, and the first fault's
-//! claim waits in `interrupted` until the second is over. A third fault can do the same, so that is
-//! a stack for each node. The time limit of an interrupted fault does not run in the meantime.
+//! A *claim* reserves a node for one fault, the *holder*. When a *newcomer* reaches its trigger
+//! point on that node, the first matching row decides:
+//!
+//! | holder | newcomer | result |
+//! |---|---|---|
+//! | none | any | `Granted` |
+//! | a kill, shutdown or power loss that is restarting the node | any | `Granted`: the holder is *interrupted* |
+//! | a disk error | a power loss | `Granted`: the holder loses its claim for good |
+//! | a fault that claimed the node at a trigger point of its own | any | `Forestalled` |
+//! | any other | any | `Blocked` |
+//!
+//! In the first two rows, the node's process must also be running, or the result is `Blocked`. In
+//! the third row, the claim moves only when the power loss begins, in `claim_if_running`
+//! (`inject/processes.rs`).
+//!
+//! The claim of an interrupted fault waits in `interrupted` until the newcomer is over. A third
+//! fault can interrupt the second, so that is a stack for each node. An interrupted fault's time
+//! limit for the restart begins again when it gets the node back.
 
 use std::time::{Duration, Instant};
 
@@ -24,9 +39,14 @@ pub(super) const TAKING_KINDS: [FaultKind; 4] = [
     FaultKind::Pause,
 ];
 
-/// The longest time that a fault waits at its trigger point for another fault's heal to end. If
-/// that point is a file call, the harness keeps the node blocked in it for only a second
-/// (`HELD_MAX`), so this must be shorter.
+/// The longest time for which a `Blocked` takeover is retried.
+///
+/// A holder gives way only until its node is ready, but keeps its claim until its whole heal is
+/// over. The retries wait out that last part of the heal.
+///
+/// If the trigger point is a file call, the node is blocked in that call in the meantime. The
+/// harness lets the call go on after a second (`HELD_MAX` in `mechanisms/disk`), and the fault
+/// would then miss its point. So this time must be well below a second.
 const HEAL_END_MAX: Duration = Duration::from_millis(500);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -35,9 +55,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) enum Takeover {
     /// The fault may have its nodes.
     Granted,
-    /// Another fault had the same trigger point, and came first.
+    /// Another fault has claimed a node at its own trigger point, which may be the same point or a
+    /// different one. The caller waits for the next occurrence of its trigger point.
     Forestalled,
-    /// The nodes are down, or under a fault that is still in place.
+    /// A node is down, or its holder does not give way. The fault goes on without claims, and must
+    /// get its nodes in the usual way.
     Blocked,
 }
 
@@ -70,8 +92,7 @@ impl NemesisState {
             match self.claims.get(node) {
                 None => {}
                 Some(_) if self.can_yield(*node, kind) => {}
-                // The other fault has also claimed the node at a trigger point.
-                Some((other, _)) if self.claimed_at_trigger.contains(other) => {
+                Some((holder, _)) if self.claimed_at_trigger.contains(holder) => {
                     return Takeover::Forestalled;
                 }
                 Some(_) => return Takeover::Blocked,
@@ -98,15 +119,15 @@ impl NemesisState {
         Takeover::Granted
     }
 
-    /// Returns whether the fault that has claimed this node gives way to a fault of the kind `to`.
-    fn can_yield(&self, node: Node, to: FaultKind) -> bool {
-        let (id, kind) = self.claims[&node];
-        match kind {
+    /// Returns whether the holder of this node gives way to a fault of the kind `newcomer`.
+    fn can_yield(&self, node: Node, newcomer: FaultKind) -> bool {
+        let (holder_id, holder_kind) = self.claims[&node];
+        match holder_kind {
             FaultKind::Kill | FaultKind::Terminate | FaultKind::PowerLoss => {
                 // These faults give way only while their heal is restarting the node.
-                self.starting.contains(&(node, Some(id)))
+                self.starting.contains(&(node, Some(holder_id)))
             }
-            _ => to == FaultKind::PowerLoss && self.failing_disks.contains(&node),
+            _ => newcomer == FaultKind::PowerLoss && self.failing_disks.contains(&node),
         }
     }
 
@@ -116,7 +137,8 @@ impl NemesisState {
         earlier.any(|(other, _)| *other == id)
     }
 
-    /// Ends the claims of a fault on these nodes. A fault that it has interrupted gets its node back.
+    /// Ends the claims of a fault on these nodes. A fault that it has interrupted gets its node
+    /// back.
     pub(crate) fn release(&mut self, id: u64, nodes: &[Node]) {
         for node in nodes {
             // The fault may end while it is interrupted itself. It must not get the node back then.

@@ -44,7 +44,7 @@ impl NemesisCore {
                 kind: injection.report.fault,
                 event,
                 plan: &plan,
-                last_call: latest_start,
+                latest_start,
             };
             let Some(node) = self.await_moment(fault).await? else {
                 injection.fact(MISSED_MOMENT, &*event_text);

@@ -22,8 +22,8 @@
 //! call that is held or delayed moves to a thread of its own, which calls `answer` again.
 //!
 //! The recorder is one of two kinds. In a run, each disk has its own undo log of the unsynced
-//! changes, called its *account*, from which `lose_power` works. `tribunal crashes` instead passes
-//! in one recorder for all nodes, which keeps every call.
+//! changes, from which `lose_power` works. `tribunal crashes` instead passes in one recorder for
+//! all nodes, which keeps every call.
 
 // Only Linux intercepts calls.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -207,10 +207,10 @@ impl FaultyDisk {
     /// Creates the disk of a node with this data folder. Faults can affect the kind of call in
     /// `intercepts`, and the rarer kinds.
     ///
-    /// The disk keeps an *account*: an undo log of the unsynced changes, which a power loss can
-    /// discard. This slows a busy node down.
+    /// The disk keeps an undo log of the unsynced changes, which a power loss can discard. This
+    /// slows a busy node down.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
-        let recorder = Arc::new(CallRecorder::for_account(data.clone()));
+        let recorder = Arc::new(CallRecorder::for_undo_log(data.clone()));
         FaultyDisk {
             data,
             intercepts,
@@ -222,7 +222,7 @@ impl FaultyDisk {
         }
     }
 
-    /// Drops the account of unsynced changes. The node is then faster, but a power loss cannot
+    /// Drops the undo log of unsynced changes. The node is then faster, but a power loss cannot
     /// discard its data.
     pub fn without_account(self) -> FaultyDisk {
         FaultyDisk {
@@ -256,23 +256,23 @@ impl FaultyDisk {
         }
     }
 
-    /// Returns the recorder that was passed in from outside, if any. The disk's own account does
+    /// Returns the recorder that was passed in from outside, if any. The disk's own undo log does
     /// not count.
     pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
         let recorder = &self.recorded.as_ref()?.recorder;
-        self.account().is_none().then(|| Arc::clone(recorder))
+        self.undo_log().is_none().then(|| Arc::clone(recorder))
     }
 
-    fn account(&self) -> Option<MutexGuard<'_, Recording>> {
+    fn undo_log(&self) -> Option<MutexGuard<'_, Recording>> {
         let recording = self.recorded.as_ref()?.recorder.lock();
-        recording.is_account().then_some(recording)
+        recording.is_undo_log().then_some(recording)
     }
 
     /// Starts a thread that replies to the node's calls until all its processes have ended. Returns
     /// the filter for the node to install.
     pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
-        if let Some(mut account) = self.account() {
-            account.note_restart();
+        if let Some(mut undo_log) = self.undo_log() {
+            undo_log.note_restart();
         }
 
         let (filter, server) = SeccompFilter::new(self)?;
@@ -323,8 +323,8 @@ impl FaultyDisk {
     /// Announces that the files of the dead node will be changed from outside. The files that the
     /// node finds at its next start count as synced.
     pub fn expect_other_files(&self) {
-        if let Some(mut account) = self.account() {
-            account.close_account();
+        if let Some(mut undo_log) = self.undo_log() {
+            undo_log.close_undo_log();
         }
     }
 
@@ -393,10 +393,11 @@ impl FaultyDisk {
             return refuse;
         }
 
-        // The program may not start without the call. That risk is only worth taking if the account
-        // needs to see all writes. Note the refusal, so that `withdraw_refusal` can take it back.
-        let keeps_account = self.recorded.is_some();
-        if !keeps_account {
+        // The program may not start without the call. That risk is only worth taking if the undo
+        // log needs to see all writes. Note the refusal, so that `withdraw_refusal` can take it
+        // back.
+        let keeps_undo_log = self.recorded.is_some();
+        if !keeps_undo_log {
             return CallReply::Continue;
         }
         self.lock().async_io = AsyncIo::Refused;
@@ -446,8 +447,8 @@ impl FaultyDisk {
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
-        let why = match (self.unseen(), self.account()) {
-            (None, Some(mut account)) => return account.lose_power(extent, rng),
+        let why = match (self.unseen(), self.undo_log()) {
+            (None, Some(mut undo_log)) => return undo_log.lose_power(extent, rng),
             (Some(why), _) => why,
             (None, None) => "its writes were not recorded",
         };

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The command `crashes` tries many such disks. A power loss in a run picks one at random, from an
-//! *account* (`recording/account.rs`): a recording that keeps only the changes that are not safe
+//! undo log (`recording/undo_log.rs`): a recording that keeps only the changes that are not safe
 //! yet.
 //!
 //! Both use the same rules, so there is one model of the disk. `docs/reference/disks-and-containers.md`

@@ -17,7 +17,7 @@
 //! the folders: `first` is from before all calls, and `latest` is the result of the calls so far.
 //!
 //! The fault `power-loss` uses a recorder too, as an undo log of the changes that it may discard.
-//! The code calls that an *account*. It is for one node, and forgets the changes that are durable.
+//! That log is for one node, and forgets the changes that are durable.
 
 use std::fs;
 use std::io;
@@ -64,9 +64,9 @@ impl CallRecorder {
 
     /// Creates a recorder that keeps the undo log of one data folder, from the first call of its
     /// node.
-    pub(crate) fn for_account(folder: PathBuf) -> CallRecorder {
+    pub(crate) fn for_undo_log(folder: PathBuf) -> CallRecorder {
         CallRecorder {
-            recording: Mutex::new(Recording::new_account(folder)),
+            recording: Mutex::new(Recording::new_undo_log(folder)),
             device: None,
         }
     }

@@ -2,8 +2,8 @@
 //! From that, the harness works out which disks a power loss can leave.
 //!
 //! `tribunal crashes` keeps a full recording, and later tries a crash at many *crash points* in it.
-//! A run keeps an undo log for each node instead, which the code calls an `account`. That is a
-//! recording of only the node's unsynced changes, which the fault `power-loss` may discard.
+//! A run keeps an undo log for each node instead. That is a recording of only the node's unsynced
+//! changes, which the fault `power-loss` may discard.
 //!
 //! A *call* is a system call of a node, and a *step* is a change that reaches the disk completely
 //! or not at all. A crash happens between two calls, and loses steps. For a new file `log`:
@@ -25,9 +25,9 @@
 //! A mapped file changes without any call. Such a file is *watched*: before a call is recorded, the
 //! real file is compared with `latest`, and each page that differs becomes a step.
 
-mod account;
 mod layers;
 mod power_failure;
+mod undo_log;
 mod watched;
 mod write_back;
 
@@ -39,9 +39,9 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use self::account::Account;
 pub use self::power_failure::LostData;
 pub(crate) use self::power_failure::{DiskLoss, LossExtent};
+use self::undo_log::UndoLog;
 use self::watched::WatchedFile;
 use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Owner, Page};
 use crate::disk::calls::{FileId, OpenFile, PAGE};
@@ -89,7 +89,7 @@ pub struct Recording {
     /// The files that can change without a call that shows the data, such as mapped files.
     pub(super) watched: BTreeMap<InodeId, WatchedFile>,
     /// Set if this recording is an undo log.
-    pub(super) account: Option<Account>,
+    pub(super) undo_log: Option<UndoLog>,
     /// The number of earlier recordings of the same recorder. By this, a delayed sync notices that
     /// its recording has been replaced.
     pub(crate) generation: u64,
@@ -107,7 +107,7 @@ pub(super) enum RecordingStage {
     /// has the sync, and a crash in between loses an acknowledged write.
     Serving,
     /// The recording is an undo log, and records calls without delay.
-    OpenAccount,
+    OpenUndoLog,
 }
 
 /// A call of a node, or changes that were found in a mapped file.
@@ -228,7 +228,7 @@ impl Recording {
     /// Notes the first file whose content no recorded call explains. Files that appear during the
     /// start are exempt, because they count as synced.
     fn note_unexplained(&mut self, path: &Path, call: String) {
-        if (self.is_serving() || self.is_account()) && self.unexplained_file.is_none() {
+        if (self.is_serving() || self.is_undo_log()) && self.unexplained_file.is_none() {
             self.unexplained_file = Some(path.to_owned());
             self.unexplained_call = Some(call);
         }
@@ -284,7 +284,7 @@ impl Recording {
     pub(crate) fn catch_up(&mut self) -> Range<Instant> {
         let began = Instant::now();
         // An undo log has no crash points between its calls, and compares a file only when it must.
-        if !self.is_account() {
+        if !self.is_undo_log() {
             self.compare_watched();
         }
         began..Instant::now()
@@ -387,7 +387,7 @@ impl Recording {
     pub(crate) fn begin_sync(&mut self, files: impl IntoIterator<Item = Option<InodeId>>) -> usize {
         for file in files {
             match file {
-                Some(id) if self.is_account() => self.compare_before_sync(id),
+                Some(id) if self.is_undo_log() => self.compare_before_sync(id),
                 _ => self.compare_watched(),
             }
         }

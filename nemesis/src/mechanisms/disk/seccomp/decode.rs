@@ -43,14 +43,14 @@ impl SystemCall {
     /// programs may need their rings.
     pub(super) fn opens_optional_ring(self) -> bool {
         self.number == libc::SYS_io_uring_setup
-            && read_maps(self.process).iter().any(|it| has_libuv(&it.path))
+            && read_maps(self.thread).iter().any(|it| has_libuv(&it.path))
     }
 
     /// Returns the number of bytes in all parts of a `writev`.
     fn vector_length(self) -> Option<u64> {
         let [_, address, count, ..] = self.arguments;
         // Each `iovec` has 16 bytes: an address, and then a length.
-        let parts = read_memory(self.process, address, 16 * count.min(PARTS_MAX))?;
+        let parts = read_memory(self.thread, address, 16 * count.min(PARTS_MAX))?;
         let mut lengths = parts.chunks(16).filter_map(|part| part.last_chunk());
         lengths.try_fold(0_u64, |sum, length| {
             sum.checked_add(u64::from_ne_bytes(*length))
@@ -74,7 +74,7 @@ impl SystemCall {
         match scope {
             SyncScope::Nothing => FileCall::Other,
             SyncScope::File(open) => FileCall::Sync(Some(open)),
-            SyncScope::Mapped(ranges) => FileCall::Sync(syncs::mapped_file(self.process, &ranges)),
+            SyncScope::Mapped(ranges) => FileCall::Sync(syncs::mapped_file(self.thread, &ranges)),
             SyncScope::FileSystem(open) if !syncs::is_on_file_system_of(open, data) => {
                 FileCall::Other
             }

@@ -158,7 +158,7 @@ impl Dispatcher<'_> {
     /// to pipes and sockets, which the signal's handler may make before the call is repeated.
     fn take_missed_reply(&self, call: SystemCall) -> Option<CallReply> {
         let mut missed = self.missed_replies.lock();
-        let thread_id = call.process;
+        let thread_id = call.thread;
         if !missed.contains_key(&thread_id) || call.writes_to_socket_or_pipe() {
             return None;
         }

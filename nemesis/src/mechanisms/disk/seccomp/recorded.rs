@@ -1,7 +1,7 @@
 //! Translates a node's intercepted system calls for a [`CallRecorder`], whose recording shows which
 //! disks a crash can leave. `tribunal crashes` keeps a full recording. The fault `power-loss` keeps
-//! only an undo log of the unsynced changes, which the code calls an *account*. For that log,
-//! `back_up_from` saves the data that a call is about to destroy.
+//! only an undo log of the unsynced changes. For that log, `back_up_from` saves the data that a
+//! call is about to destroy.
 //!
 //! A seccomp notice comes before its call, and nothing reports the result. So calls are recorded in
 //! three ways:
@@ -107,10 +107,10 @@ impl NodeCall<'_> {
     pub fn new(call: SystemCall, node: usize, recorder: &CallRecorder) -> NodeCall<'_> {
         let mut recording = recorder.lock();
         // An undo log begins at the first call at which the data folder exists.
-        recording.open_account();
+        recording.open_undo_log();
         // The thread is making another call, so any copy that it asked of the kernel, as with
         // `sendfile`, is complete.
-        let thread_id = call.process;
+        let thread_id = call.thread;
         recording.end_copies_of(thread_id);
         NodeCall {
             call,
@@ -293,10 +293,10 @@ impl SystemCall {
 
     /// Returns the process to which the calling thread belongs.
     fn whole_process(self) -> Option<u32> {
-        proc_field(self.process, "status", "Tgid:")?.parse().ok()
+        proc_field(self.thread, "status", "Tgid:")?.parse().ok()
     }
 
     fn umask(self) -> Option<u32> {
-        u32::from_str_radix(&proc_field(self.process, "status", "Umask:")?, 8).ok()
+        u32::from_str_radix(&proc_field(self.thread, "status", "Umask:")?, 8).ok()
     }
 }

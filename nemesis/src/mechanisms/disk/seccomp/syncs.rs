@@ -64,7 +64,7 @@ impl SystemCall {
         }
 
         let to = from.checked_add(length.checked_next_multiple_of(page_size)?)?;
-        let mappings = read_smaps(self.process).into_iter();
+        let mappings = read_smaps(self.thread).into_iter();
         let ranges = mappings.filter_map(|mapping| synced_part(mapping, from..to));
         Some(ranges.collect())
     }

@@ -70,11 +70,11 @@ pub(super) const LEGACY: &[(c_long, ToModern)] = &[
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) const LEGACY: &[(c_long, ToModern)] = &[];
 
-/// An intercepted call of a process. An older call, such as `rename`, appears in its `at` form.
+/// An intercepted call of a thread. An older call, such as `rename`, appears in its `at` form.
 #[derive(Clone, Copy)]
 pub(super) struct SystemCall {
     /// The id of the calling thread.
-    pub process: u32,
+    pub thread: u32,
     pub number: c_long,
     pub arguments: Arguments,
 }
@@ -87,7 +87,7 @@ impl SystemCall {
             (number, arguments) = to_modern(arguments);
         }
         SystemCall {
-            process: notice.pid,
+            thread: notice.pid,
             number,
             arguments,
         }
@@ -95,7 +95,8 @@ impl SystemCall {
 
     /// Returns the file whose descriptor is in the argument at this position.
     pub fn file(self, argument: usize) -> OpenFile {
-        let (process, number) = (self.process, self.arguments[argument] as i32);
+        // `/proc` accepts the id of a thread in place of that of its process.
+        let (process, number) = (self.thread, self.arguments[argument] as i32);
         OpenFile { process, number }
     }
 
@@ -179,7 +180,7 @@ impl SystemCall {
         folder_descriptor: u64,
         argument: usize,
     ) -> Option<(ContainerView, PathBuf)> {
-        let view = ContainerView::of(self.process)?;
+        let view = ContainerView::of(self.thread)?;
         let path = self.read_path(argument);
         if path.as_os_str().is_empty() || self.rewrite_self_link(&path).is_some() {
             return None;
@@ -201,7 +202,7 @@ impl SystemCall {
     }
 
     fn folder_link(self, folder_descriptor: u64) -> PathBuf {
-        match (self.process, folder_descriptor as i32) {
+        match (self.thread, folder_descriptor as i32) {
             (process, number @ 0..) => OpenFile { process, number }.proc_link(),
             // A negative descriptor, such as `AT_FDCWD`, means the working directory.
             (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),
@@ -212,7 +213,7 @@ impl SystemCall {
     /// process. In the harness, these links would lead to the harness itself. Returns `None` for
     /// any other path.
     fn rewrite_self_link(self, path: &Path) -> Option<PathBuf> {
-        let process = PathBuf::from(format!("/proc/{}", self.process));
+        let process = PathBuf::from(format!("/proc/{}", self.thread));
         for own in ["/proc/self", "/proc/thread-self"] {
             if let Ok(rest) = path.strip_prefix(own) {
                 return Some(process.join(rest));
@@ -226,14 +227,14 @@ impl SystemCall {
     /// read.
     pub fn read_path(self, argument: usize) -> PathBuf {
         let mut text = [0; libc::PATH_MAX as usize];
-        let memory = File::open(format!("/proc/{}/mem", self.process));
+        let memory = File::open(format!("/proc/{}/mem", self.thread));
         let _ = memory.and_then(|memory| memory.read_at(&mut text, self.arguments[argument]));
         let length = text.iter().position(|byte| *byte == 0);
         OsStr::from_bytes(&text[..length.unwrap_or(0)]).into()
     }
 
     pub fn read_word(self, address: u64) -> Option<u64> {
-        let bytes = read_memory(self.process, address, 8)?;
+        let bytes = read_memory(self.thread, address, 8)?;
         bytes.try_into().ok().map(u64::from_ne_bytes)
     }
 }

@@ -1,13 +1,14 @@
 //! Uses namespaces to give a thread, and every process that it starts, a *private machine*: its own
 //! boot id and mounts, and optionally its own network. This needs no root.
 //!
-//! `tribunal crashes` restarts a cluster on many disks that a power failure could have left. It
-//! needs private machines for two reasons:
+//! `tribunal crashes` restarts a cluster on many disks that a power failure could have left. The
+//! command needs private machines for these reasons:
 //!
 //! - A real power failure gives a host a new boot id, and some stores check their files only then.
 //! - Several disks are tested in parallel, each by its own cluster. But many stores save their
 //!   paths and addresses in their files. So all these clusters must have the paths and addresses of
 //!   the original one, at the same time.
+//! - Killed servers leave shared memory behind, which would pile up on the host.
 
 use std::fs::{self, File};
 use std::io;

@@ -12,9 +12,8 @@
 //! There are two kinds of recording:
 //!
 //! - That of `tribunal crashes` adopts only the kernel's copies.
-//! - That of `tribunal run` (`is_account`) is an undo log for the fault `power-loss`. It also
-//!   adopts any other unknown file in the data folder, such as one that another program has put
-//!   there.
+//! - That of `tribunal run` is an undo log for the fault `power-loss`. It also adopts any other
+//!   unknown file in the data folder, such as one that another program has put there.
 
 use std::fs;
 use std::path::Path;
@@ -31,7 +30,7 @@ impl Recording {
         let Some(relative_path) = self.name_of(node, path) else {
             return;
         };
-        let adopts_any_file = self.is_account();
+        let adopts_any_file = self.is_undo_log();
         if !adopts_any_file && !is_layered(relative_path) {
             return;
         }
@@ -50,7 +49,7 @@ impl Recording {
     pub(crate) fn adopt_all_copies(&mut self) {
         for node in 0..self.folders.len() {
             let mut top = self.folders[node].clone();
-            let adopts_any_file = self.is_account();
+            let adopts_any_file = self.is_undo_log();
             if !adopts_any_file {
                 top.push(LAYERS);
             }
@@ -81,7 +80,7 @@ impl Recording {
         // simulated power loss must not remove it. But the power loss could undo the node's
         // unsynced creation or rename of the folder, or a change to its entries, and take the file
         // with it. To prevent that, count those changes as synced.
-        if self.is_account() && self.files_with_unsynced_names().contains(&folder) {
+        if self.is_undo_log() && self.files_with_unsynced_names().contains(&folder) {
             self.count_as_synced([folder]);
         }
 

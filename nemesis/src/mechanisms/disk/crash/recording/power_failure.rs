@@ -1,21 +1,21 @@
 //! Undoes unsynced changes in the real files of a dead node, for the fault `power-loss`.
 //!
-//! While the node ran, the harness kept an undo log of its data folder, which the code calls its
-//! *account*. That is a `Recording` of the node's system calls, split into *steps*, the smallest
-//! changes that a disk can lose. The account also has in-memory copies of the folder before those
-//! steps (`first`) and after them (`latest`). To save memory, the copies have only the *backed-up*
-//! pages: the harness read these from the real files just before a call changed them.
+//! While the node ran, the harness kept an undo log of its data folder. That is a `Recording` of
+//! the node's system calls, split into *steps*, the smallest changes that a disk can lose. The undo
+//! log also has in-memory copies of the folder before those steps (`first`) and after them
+//! (`latest`). To save memory, the copies have only the *backed-up* pages: the harness read these
+//! from the real files just before a call changed them.
 //!
 //! `lose_power` goes like this:
 //!
-//! 1. `compare_with_files` brings the account up to date. A file that differs from `latest` cannot
+//! 1. `compare_with_files` brings the undo log up to date. A file that differs from `latest` cannot
 //!    be restored, so it counts as synced.
 //! 2. `draw_crash` chooses the steps to lose.
 //! 3. `disk_after` applies all other steps to a copy of `first`.
 //! 4. `describe_loss` sums up the difference for the report, and `put_in_place` changes the real
 //!    files.
 //!
-//! The account also notes two special cases:
+//! The undo log also notes two special cases:
 //!
 //! - If the power fails during a write, that write is *torn*. None of it has reached the real file,
 //!   but a first part of it may reach the disk.
@@ -33,7 +33,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::Recording;
-use super::account::{ONLY_NODE, READ_MAX, TornWrite};
+use super::undo_log::{ONLY_NODE, READ_MAX, TornWrite};
 use crate::disk::calls::{EMPTY, PAGE};
 use crate::disk::crash::dependencies::{Dependencies, DiskModel};
 use crate::disk::crash::image::{DiskImage, InodeId};
@@ -74,21 +74,21 @@ pub(crate) struct DiskLoss {
 }
 
 impl Recording {
-    /// Discards unsynced changes from the real files, and empties the account. Everything that is
+    /// Discards unsynced changes from the real files, and empties the undo log. Everything that is
     /// left counts as synced.
     pub(crate) fn lose_power(
         &mut self,
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
-        // The node's first call opens the account, which reads the names and sizes of the files.
+        // The node's first call opens the undo log, which reads the names and sizes of the files.
         // The node may have made no call, so make sure of it here.
-        self.open_account();
+        self.open_undo_log();
         self.compare_with_files();
 
         let mut loss = DiskLoss::default();
-        // A mapped or copied file was too large to compare with the account, so it loses nothing.
-        if let Some(name) = &self.account().too_large {
+        // A mapped or copied file was too large to compare with the undo log, so it loses nothing.
+        if let Some(name) = &self.undo_log().too_large {
             let limit = READ_MAX >> 20;
             loss.untested = Some(format!(
                 "{name} has more than {limit} MiB, and is mapped or copied by the kernel"
@@ -100,7 +100,7 @@ impl Recording {
         }
 
         let mut result = Ok(());
-        // `open_account` has failed only if it could not read the data folder.
+        // `open_undo_log` has failed only if it could not read the data folder.
         let is_open = !self.is_idle();
         if is_open {
             let crash = self.draw_crash(extent, rng);
@@ -112,7 +112,7 @@ impl Recording {
         }
 
         loss.has_changes = self.has_changes();
-        self.close_account();
+        self.close_undo_log();
         result.map(|()| loss)
     }
 
@@ -137,7 +137,7 @@ impl Recording {
         // creation would destroy the other program's data. So also compare each file whose name is
         // not durable.
         for id in self.files_with_unsynced_names() {
-            self.account().backed_up.entry(id).or_default();
+            self.undo_log().backed_up.entry(id).or_default();
         }
 
         // A step can only be undone if it was the last change to its file. So a file that differs
@@ -149,7 +149,7 @@ impl Recording {
                 self.forget_missing(id, &path);
             } else if !self.has_content_of(id, &path).unwrap_or(false) {
                 // The whole file counts as synced, including its dropped pages.
-                self.account().dropped.retain(|(file, _)| *file != id);
+                self.undo_log().dropped.retain(|(file, _)| *file != id);
                 self.count_as_synced([id]);
                 self.unexplained_file = Some(path);
             }
@@ -172,7 +172,7 @@ impl Recording {
     /// Returns whether the real file matches the recording in its size and its backed-up pages. A
     /// file that no call has written to matches, and so does anything but a regular file.
     fn has_content_of(&mut self, id: InodeId, path: &Path) -> io::Result<bool> {
-        let Some(backed_up) = self.account().backed_up.get(&id).cloned() else {
+        let Some(backed_up) = self.undo_log().backed_up.get(&id).cloned() else {
             return Ok(true);
         };
         if !path.symlink_metadata()?.is_file() {
@@ -211,7 +211,7 @@ impl Recording {
         let mut lost = unsynced.clone();
         // If there are dropped pages, lose everything. Otherwise a file's new size could reach the
         // disk without its dropped page, and the file would have zeros there.
-        if extent == LossExtent::Drawn && self.account().dropped.is_empty() {
+        if extent == LossExtent::Drawn && self.undo_log().dropped.is_empty() {
             lost = draw_loss(&rules, &self.steps, &unsynced, rng);
         }
 
@@ -232,7 +232,7 @@ impl Recording {
     /// Records the torn write as two writes. Returns the first step of the second write, which
     /// never arrives. Returns `None` if there is no torn write, or if no part of it arrives.
     fn add_torn_write(&mut self, rng: &mut FaultRng) -> Option<usize> {
-        let TornWrite { id, offset, bytes } = self.account().torn.take()?;
+        let TornWrite { id, offset, bytes } = self.undo_log().torn.take()?;
         let (path, _) = self
             .latest
             .list(&self.folders)
@@ -296,7 +296,7 @@ impl Recording {
     /// versions have.
     fn count_lost_bytes(&mut self, id: InodeId, disk: &DiskImage) -> u64 {
         let backed_up = self
-            .account()
+            .undo_log()
             .backed_up
             .get(&id)
             .cloned()

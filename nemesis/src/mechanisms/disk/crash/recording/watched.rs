@@ -5,15 +5,20 @@
 //! `copy_file_range`, the harness sees the call without its data.
 //!
 //! So such a file is *watched*: it is compared with `latest`, the recording's in-memory copy of the
-//! data folders. Each page that differs is recorded like a call of its own. The time of that change
-//! is unknown, so no crash is planned there.
+//! data folders. A recording lists *calls*, and splits each into *steps*, the smallest changes that
+//! a disk can lose. Each page that differs gets a made-up call, whose steps are the page's new
+//! content and any growth of the file. The time of that call is unknown, so no crash is planned
+//! there.
 //!
-//! There are two kinds of recordings, which compare at different times:
+//! The life of a watched file:
 //!
-//! - The *full* recording of `tribunal crashes` compares all watched files before every call of any
-//!   node.
-//! - A run keeps only an undo log of the unsynced changes, called an *account*. That compares a
-//!   file before a call on the same file, and at a power failure.
+//! 1. A node asks to map the file, or to copy into it, and `watch` begins to watch it.
+//! 2. The file is compared. The *full* recording of `tribunal crashes` compares all watched files
+//!    before every call of any node. A run keeps only an undo log of the unsynced changes. That
+//!    compares a file before a call on the same file, and at a power failure.
+//! 3. The watch ends when the file is deleted (`compare_watched`). An undo log also drops a file
+//!    that is not mapped: at its sync (`compare_before_sync`), or in a clean-up (`unwatch_unused`).
+//!    And it drops all files when the node restarts or loses power.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,7 +28,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::Recording;
-use super::account::is_small;
+use super::undo_log::is_small;
 use crate::disk::calls::{EMPTY, PAGE, READS_MAX};
 use crate::disk::crash::image::{InodeId, read_pages};
 use crate::disk::mappings::{FileMapping, read_maps};
@@ -40,7 +45,7 @@ pub(crate) struct WatchedFile {
     mapped_by: BTreeSet<u32>,
     /// The time at which a call last asked to map the file or to copy into it.
     last_use: Instant,
-    /// False if the file is too large for an account to compare. Its changes then count as synced.
+    /// False if the file is too large for an undo log to compare. Its changes then count as synced.
     pub(super) is_comparable: bool,
     /// True if the file has ever had a name. If it then has none, it is deleted for good. In
     /// contrast, a file from `O_TMPFILE` begins without a name, and may still get one.
@@ -79,18 +84,24 @@ impl Recording {
             return Some(());
         }
 
-        // A full recording may apply a node's write to the file in advance (`Recording::write`),
-        // and so needs to write. An account must open the file read-only. The node may have copied
-        // a program, and Linux refuses to execute a file that is open for writing (ETXTBSY).
+        // An ordinary `write` is recorded before the kernel performs it. A comparison in between
+        // would find the old data, and record that as a new change. A full recording compares at
+        // every call of any node, so `Recording::write` puts the data into the file in advance,
+        // through this descriptor.
+        //
+        // An undo log must open the file read-only. The node may have copied a program, and Linux
+        // refuses to execute a file that is open for writing (ETXTBSY).
         let file = File::options()
             .read(true)
-            .write(!self.is_account())
+            .write(!self.is_undo_log())
             .open(path)
             .ok()?;
-        // An account compares a file only if the whole file, from offset 0, is small enough to
+        // An undo log compares a file only if the whole file, from offset 0, is small enough to
         // read.
-        let is_comparable = !self.is_account() || is_small(&file, 0);
-        // Any page may change without warning, so keep the present content of all pages.
+        let is_comparable = !self.is_undo_log() || is_small(&file, 0);
+        // An undo log normally reads a page only just before a call changes it. Here any page may
+        // change without a call. So update the file's size (`refresh`), and read all its pages now
+        // (`back_up`). A full recording has them already, and both methods do nothing there.
         if is_comparable {
             self.refresh(id, path);
             self.back_up(id, path, 0..u64::MAX);
@@ -120,22 +131,24 @@ impl Recording {
     }
 
     /// Records the changes of one file, if it is watched.
-    pub(super) fn compare(&mut self, id: InodeId) {
+    pub(super) fn compare_if_watched(&mut self, id: InodeId) {
         if let Some(mut watched) = self.watched.remove(&id) {
             self.record_changes(id, &mut watched);
             self.watched.insert(id, watched);
         }
     }
 
-    /// Like `compare`, but also stops watching a file that no process has mapped. Such a file
-    /// changes only in a copy, and the call of the next copy watches it again.
+    /// Like `compare_if_watched`, but also stops watching a file that no process has mapped. Such a
+    /// file changes only in a copy, and the call of the next copy watches it again.
     pub(super) fn compare_before_sync(&mut self, id: InodeId) {
-        self.compare(id);
+        self.compare_if_watched(id);
         if self
             .watched
             .get(&id)
             .is_some_and(|it| it.mapped_by.is_empty())
         {
+            // `unwatch` would also count a file that is too large to compare as synced, and report
+            // that. Here the node itself is about to sync the file.
             self.watched.remove(&id);
         }
     }
@@ -167,15 +180,17 @@ impl Recording {
         }
 
         for id in unused {
-            self.compare(id);
+            self.compare_if_watched(id);
             self.unwatch(id);
         }
     }
 
-    /// Counts the changes of a watched file as synced, until this thread makes its next call.
+    /// Notes that a thread begins a copy into a watched file with `O_DSYNC`. The file's changes
+    /// count as synced until that thread makes its next call.
     pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
-        self.compare(id);
-        // Record the pending changes of watched files, and get the time of this call.
+        // Earlier changes must not pass for a part of the copy, so record them first. `catch_up`
+        // returns the time of this call, but compares files only in a full recording.
+        self.compare_if_watched(id);
         let time = self.catch_up();
         if let Some(watched) = self.watched.get_mut(&id) {
             watched.synced_copies.insert(thread, time.start);
@@ -208,7 +223,7 @@ impl Recording {
 
     /// Records each page in which a file differs from the recording, as a call of its own.
     fn record_changes(&mut self, id: InodeId, watched: &mut WatchedFile) {
-        watched.is_comparable &= !self.is_account() || is_small(&watched.file, 0);
+        watched.is_comparable &= !self.is_undo_log() || is_small(&watched.file, 0);
         if !watched.is_comparable {
             return;
         }

@@ -1,7 +1,7 @@
 //! Limits the memory that the fault `power-loss` needs during a run.
 //!
 //! To undo unsynced changes, the harness keeps an undo log for each node. That is a `Recording`
-//! whose field `account` is set, which holds the extra bookkeeping. The log has these parts:
+//! whose field `undo_log` is set, which holds the extra bookkeeping. The log has these parts:
 //!
 //! - `first`, an in-memory copy of the data folder as it is on the disk.
 //! - `steps`, the smallest changes that the node's system calls have made since. A step is *safe*
@@ -48,28 +48,28 @@ const BATCH: usize = 128;
 impl Recording {
     /// Writes back and frees memory when that is due. Must be called after each recorded call.
     pub(crate) fn limit_memory(&mut self) {
-        let Some(account) = &mut self.account else {
+        let Some(undo_log) = &mut self.undo_log else {
             return;
         };
         // The former content of these files could not be backed up. Their changes cannot be undone,
         // so they must count as synced.
-        let without_backup = take(&mut account.without_backup);
-        let is_due = self.steps.len() >= 2 * account.steps_after_write_back + BATCH
+        let without_backup = take(&mut undo_log.without_backup);
+        let is_due = self.steps.len() >= 2 * undo_log.steps_after_write_back + BATCH
             || self.calls.len() >= HELD_MAX;
-        let is_full = self.steps.len() + account.pages_held > HELD_MAX;
+        let is_full = self.steps.len() + undo_log.pages_held > HELD_MAX;
 
         if is_due || is_full || !without_backup.is_empty() {
             self.count_as_synced(without_backup);
         }
         // If the write-back has not freed half of the limit, force the busiest files to the disk.
-        if is_full && self.steps.len() + self.account().pages_held > HELD_MAX / 2 {
+        if is_full && self.steps.len() + self.undo_log().pages_held > HELD_MAX / 2 {
             self.count_as_synced(self.find_busiest_files());
         }
-        if self.watched.len() >= self.account().watched_after_clean_up + WATCHED_BATCH {
+        if self.watched.len() >= self.undo_log().watched_after_clean_up + WATCHED_BATCH {
             self.unwatch_unused();
-            self.account().watched_after_clean_up = self.watched.len();
+            self.undo_log().watched_after_clean_up = self.watched.len();
         }
-        if self.first.inodes.by_id.len() >= 2 * self.account().files_after_clean_up + BATCH {
+        if self.first.inodes.by_id.len() >= 2 * self.undo_log().files_after_clean_up + BATCH {
             self.forget_deleted_files();
         }
     }
@@ -108,7 +108,7 @@ impl Recording {
     /// Applies the safe steps to `first`, and drops them.
     pub(super) fn write_back(&mut self) {
         // Remember that the node has changed its folder, before the steps that show it are dropped.
-        self.account().has_changes = self.has_changes();
+        self.undo_log().has_changes = self.has_changes();
         let are_safe = self.find_safe_steps();
         for (step, is_safe) in take(&mut self.steps).into_iter().zip(are_safe) {
             if !is_safe {
@@ -118,7 +118,7 @@ impl Recording {
             }
         }
         self.calls.clear();
-        self.account().steps_after_write_back = self.steps.len();
+        self.undo_log().steps_after_write_back = self.steps.len();
         self.free_pages();
     }
 
@@ -179,7 +179,7 @@ impl Recording {
         // Files in `whole` keep all their pages. Other files keep only those in `pages`.
         let mut whole = self.files_with_unsynced_names();
         whole.extend(&compared);
-        let mut pages = self.account().dropped.clone();
+        let mut pages = self.undo_log().dropped.clone();
         for step in &self.steps {
             match (step.inode, &step.change) {
                 (Some(id), Change::Page(bytes, _)) => pages.insert((id, bytes.start / PAGE)),
@@ -190,7 +190,7 @@ impl Recording {
             };
         }
 
-        let mut backed_up = take(&mut self.account().backed_up);
+        let mut backed_up = take(&mut self.undo_log().backed_up);
         for (id, numbers) in backed_up.iter_mut().filter(|(id, _)| !whole.contains(id)) {
             numbers.retain(|number| pages.contains(&(*id, *number)));
             for image in [&mut self.first, &mut self.latest] {
@@ -205,9 +205,9 @@ impl Recording {
         // them.
         let others = backed_up.iter().filter(|(id, _)| !compared.contains(id));
         let count: usize = others.map(|(_, numbers)| numbers.len()).sum();
-        let account = self.account();
-        account.pages_held = count.saturating_sub(account.dropped.len());
-        account.backed_up = backed_up;
+        let undo_log = self.undo_log();
+        undo_log.pages_held = count.saturating_sub(undo_log.dropped.len());
+        undo_log.backed_up = backed_up;
     }
 
     /// Forgets the deleted files that no power loss can bring back.
@@ -229,9 +229,9 @@ impl Recording {
         self.first.inodes.by_id.retain(|id, _| kept.contains(id));
         self.latest.inodes.by_id.retain(|id, _| kept.contains(id));
         self.by_identity.retain(|_, id| kept.contains(id));
-        let account = self.account();
-        account.backed_up.retain(|id, _| kept.contains(id));
-        account.dropped.retain(|(id, _)| kept.contains(id));
-        account.files_after_clean_up = kept.len();
+        let undo_log = self.undo_log();
+        undo_log.backed_up.retain(|id, _| kept.contains(id));
+        undo_log.dropped.retain(|(id, _)| kept.contains(id));
+        undo_log.files_after_clean_up = kept.len();
     }
 }

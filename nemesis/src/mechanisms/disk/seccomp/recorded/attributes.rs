@@ -36,7 +36,7 @@ impl NodeCall<'_> {
 
         let (descriptor, mut value) = (file.as_raw_fd(), None);
         let result = if is_set {
-            let bytes = value.insert(read_memory(self.call.process, address, length)?);
+            let bytes = value.insert(read_memory(self.call.thread, address, length)?);
             let (start, length) = (bytes.as_ptr().cast(), bytes.len());
             // SAFETY: the name and the value outlive the call.
             unsafe { fsetxattr(descriptor, name.as_ptr(), start, length, flags as c_int) }

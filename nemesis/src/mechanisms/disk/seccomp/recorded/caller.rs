@@ -41,13 +41,13 @@ impl FileCredentials {
 impl SystemCall {
     /// Returns the owner of a file that the call creates.
     pub(super) fn owner(self) -> Option<Owner> {
-        FileCredentials::of(self.process).map(|it| it.owner)
+        FileCredentials::of(self.thread).map(|it| it.owner)
     }
 
     /// Runs `work` with the rights of the caller. Uses a temporary thread, because the former
     /// groups may have no number in this user namespace, and then cannot be restored.
     pub(super) fn as_caller<T: Send>(self, work: impl FnOnce() -> T + Send) -> Option<T> {
-        let credentials = FileCredentials::of(self.process)?;
+        let credentials = FileCredentials::of(self.thread)?;
         thread::scope(|threads| {
             let working = threads.spawn(|| {
                 credentials.assume();

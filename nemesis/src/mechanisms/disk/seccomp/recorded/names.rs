@@ -3,8 +3,8 @@
 //! crash can leave. It makes these calls itself, to learn their result.
 //!
 //! `tribunal crashes` keeps a full recording, with the content of all files. The fault `power-loss`
-//! keeps only an undo log of the unsynced changes, which the recording calls an *account*. To undo
-//! a deletion, that log must back up the file first.
+//! keeps only an undo log of the unsynced changes. To undo a deletion, that log must back up the
+//! file first.
 //!
 //! A container's files are in an overlay. The overlay copies a file from the image into the data
 //! folder when it first changes. If a file of the image is deleted, it leaves a marker under that
@@ -176,7 +176,7 @@ impl SystemCall {
         // SAFETY: the paths outlive the call, and its other arguments are numbers.
         let call = || Errno::result(unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) });
         // A server in a container may run as another user, and must own the files that it creates.
-        let result = match ContainerView::of(self.process) {
+        let result = match ContainerView::of(self.thread) {
             Some(_) => self.as_caller(call)?,
             None => call(),
         };

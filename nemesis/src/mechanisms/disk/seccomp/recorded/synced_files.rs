@@ -8,7 +8,7 @@
 //! - `tribunal crashes` keeps a full recording. Its crashes are only simulated, so most syncs need
 //!   not really happen, and get a faked success. While the cluster serves clients, the harness
 //!   holds each sync back for as long as a disk would take (`PendingSync::finish_later`).
-//! - The fault `power-loss` of a run keeps only an undo log of the unsynced changes (`is_account`).
+//! - The fault `power-loss` of a run keeps only an undo log of the unsynced changes.
 //!   Each sync is recorded at once, and continues to the kernel.
 
 use std::ops::Range;
@@ -70,7 +70,7 @@ impl NodeCall<'_> {
     pub fn reply_to_sync(&self, scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
         match scope {
             // An undo log belongs to a run, whose nodes must see the real timing of their syncs.
-            _ if self.recording.is_account() => CallReply::Continue,
+            _ if self.recording.is_undo_log() => CallReply::Continue,
             SyncScope::File(file) if recorder.is_on_data_device(*file) => DONE,
             SyncScope::FileSystem(_) | SyncScope::Everything => DONE,
             // This leaves `msync`, invalid calls, and files on other file systems. The kernel

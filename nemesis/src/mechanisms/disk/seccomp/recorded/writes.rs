@@ -63,14 +63,14 @@ impl NodeWrite {
         let [_, address, count, offset, _, flags] = call.arguments;
         let mut parts = Vec::new();
         if matches!(call.number, SYS_write | SYS_pwrite64) {
-            parts.push(WritePart::read(call.process, address, count)?);
+            parts.push(WritePart::read(call.thread, address, count)?);
         } else if matches!(call.number, SYS_writev | SYS_pwritev | SYS_pwritev2)
             && count <= PARTS_MAX
         {
             // Each `iovec` has 16 bytes: an address, and then a length.
             for entry in (0..count).map(|index| address.wrapping_add(16 * index)) {
                 let (start, length) = (call.read_word(entry)?, call.read_word(entry + 8)?);
-                parts.push(WritePart::read(call.process, start, length)?);
+                parts.push(WritePart::read(call.thread, start, length)?);
             }
         } else {
             return None;
@@ -224,7 +224,7 @@ impl NodeCall<'_> {
         let id = self.watch_target()?;
         let (flags, _) = self.call.target().flags_and_position()?;
         if flags & O_DSYNC != 0 {
-            self.recording.begin_synced_copy(id, self.call.process);
+            self.recording.begin_synced_copy(id, self.call.thread);
         }
         Some(())
     }
@@ -261,7 +261,7 @@ impl SystemCall {
     }
 
     fn file_size_limit(self) -> u64 {
-        let line = proc_field(self.process, "limits", "Max file size");
+        let line = proc_field(self.thread, "limits", "Max file size");
         // The word `unlimited` does not parse, which means no limit.
         let limit = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
         limit.unwrap_or(u64::MAX)

@@ -1,11 +1,11 @@
 //! The last step of the fault `power-loss`: changes the real files of a dead node, so that they
 //! match a disk that a power failure could have left.
 //!
-//! While the node ran, a `Recording` kept an undo log of its unsynced changes (`account()`). From
-//! that come two images in memory: `latest` matches the real files, and `disk` is the chosen state
-//! after the power failure. An image has all names and sizes, but only the pages that unsynced
-//! calls have touched. All other pages exist only in the real files. So the files cannot be written
-//! from scratch, and are patched and renamed in place.
+//! While the node ran, a `Recording` kept an undo log of its unsynced changes. From that come two
+//! images in memory: `latest` matches the real files, and `disk` is the chosen state after the
+//! power failure. An image has all names and sizes, but only the pages that unsynced calls have
+//! touched. All other pages exist only in the real files. So the files cannot be written from
+//! scratch, and are patched and renamed in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -25,7 +25,7 @@ impl Recording {
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
         // The pages that unsynced calls have touched, by file. Only these can differ from `disk`.
         // The caller discards the undo log afterwards, so they can be moved out of it.
-        let backed_up = std::mem::take(&mut self.account().backed_up);
+        let backed_up = std::mem::take(&mut self.undo_log().backed_up);
         // The inode at each path, in the real files and after the power failure.
         let current = BTreeMap::from_iter(self.latest.list(&self.folders));
         let target = BTreeMap::from_iter(disk.list(&self.folders));

@@ -1,5 +1,5 @@
-//! Tests accounts, which keep only unsynced changes. An account follows scripts on real files, next
-//! to the whole recording that `crashes` would make.
+//! Tests undo logs, which keep only unsynced changes. An undo log follows scripts on real files,
+//! next to the whole recording that `crashes` would make.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ const UNIT: u64 = PAGE / 2;
 struct Store {
     _folder: tempfile::TempDir,
     data: PathBuf,
-    account: Recording,
+    undo_log: Recording,
     whole: CallRecorder,
 }
 
@@ -35,12 +35,12 @@ impl Store {
         fs::write(data.join("a"), expand("xxyy")).unwrap();
 
         let mut store = Store {
-            account: Recording::new_account(data.clone()),
+            undo_log: Recording::new_undo_log(data.clone()),
             whole: CallRecorder::new(vec![data.clone()]).unwrap(),
             data,
             _folder: folder,
         };
-        store.account.open_account();
+        store.undo_log.open_undo_log();
         script.split(", ").for_each(|line| store.run(line));
         store
     }
@@ -53,7 +53,7 @@ impl Store {
             return;
         }
 
-        record(&mut self.account, &words, &path);
+        record(&mut self.undo_log, &words, &path);
         record(&mut self.whole.lock(), &words, &path);
         let file = File::options().write(true).open(&path);
         match words[0] {
@@ -65,10 +65,10 @@ impl Store {
             "resize" => file.unwrap().set_len(offset(&words)).unwrap(),
             "rename" => fs::rename(&path, self.data.join(words[2])).unwrap(),
             "delete" => fs::remove_file(&path).unwrap(),
-            "restart" => self.account.note_restart(),
+            "restart" => self.undo_log.note_restart(),
             _ => {}
         }
-        self.account.limit_memory();
+        self.undo_log.limit_memory();
     }
 
     fn files(&self) -> String {
@@ -87,7 +87,7 @@ impl Store {
     }
 
     fn lose_power(&mut self, seed: u64) -> DiskLoss {
-        self.account
+        self.undo_log
             .lose_power(LossExtent::Drawn, &mut FaultRng(stream(seed, "test")))
             .unwrap()
     }
@@ -204,7 +204,10 @@ fn a_whole_loss_leaves_the_same_disk_with_every_seed() {
 
     for seed in 0..24 {
         let (mut store, mut rng) = (Store::after(script), FaultRng(stream(seed, "test")));
-        store.account.lose_power(LossExtent::All, &mut rng).unwrap();
+        store
+            .undo_log
+            .lose_power(LossExtent::All, &mut rng)
+            .unwrap();
         assert_eq!(store.files(), "a=xxyy");
     }
 }
@@ -253,10 +256,10 @@ fn a_file_that_another_program_has_changed_stays_and_is_reported() {
 /// Announces a copy into a file, or else its mapping by a process.
 fn watch(store: &mut Store, name: &str, mapped_by: Option<u32>) -> InodeId {
     let path = store.data.join(name);
-    let id = store.account.find(0, &path).unwrap();
-    store.account.watch(0, id, name.to_owned(), &path).unwrap();
-    store.account.note_mapping(id, mapped_by);
-    store.account.limit_memory();
+    let id = store.undo_log.find(0, &path).unwrap();
+    store.undo_log.watch(0, id, name.to_owned(), &path).unwrap();
+    store.undo_log.note_mapping(id, mapped_by);
+    store.undo_log.limit_memory();
     id
 }
 
@@ -268,7 +271,7 @@ fn a_file_stays_watched_while_its_mapping_may_be_on_its_way_or_inherited() {
     let ids = [("d", living), ("c", ended), ("b", living), ("a", living)]
         .map(|(name, process)| watch(&mut store, name, Some(process)));
 
-    let are_watched = ids.map(|id| store.account.watched.contains_key(&id));
+    let are_watched = ids.map(|id| store.undo_log.watched.contains_key(&id));
     assert_eq!(are_watched, [false, true, true, true]);
 }
 
@@ -291,9 +294,9 @@ fn memory_does_not_grow_with_synced_or_deleted_data() {
         script.split(", ").for_each(|line| store.run(line));
     }
 
-    let files = &store.account.latest.inodes.by_id;
+    let files = &store.undo_log.latest.inodes.by_id;
     let pages: usize = files.values().map(|file| file.pages.len()).sum();
-    let counts = [files.len(), pages, store.account.steps.len()];
+    let counts = [files.len(), pages, store.undo_log.steps.len()];
     assert!(counts.iter().all(|count| *count < 200), "{counts:?}");
 }
 
@@ -304,8 +307,8 @@ fn a_busy_file_without_syncs_reaches_the_disk_and_a_quiet_one_does_not() {
         store.run(&format!("write a 0 {}", "k".repeat(18)));
         store.run(&format!("write a 0 {}", "l".repeat(18)));
     }
-    assert!(store.account.steps.len() < HELD_MAX / 2);
+    assert!(store.undo_log.steps.len() < HELD_MAX / 2);
 
-    let quiet = store.account.find(0, &store.data.join("b")).unwrap();
-    assert_eq!(store.account.first.inodes[quiet].size, 0);
+    let quiet = store.undo_log.find(0, &store.data.join("b")).unwrap();
+    assert_eq!(store.undo_log.first.inodes[quiet].size, 0);
 }

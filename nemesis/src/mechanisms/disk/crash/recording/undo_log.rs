@@ -3,7 +3,7 @@
 //! The node writes to its real files. The harness intercepts these system calls, and lists their
 //! smallest changes, the *steps*, in a `Recording`. `tribunal crashes` keeps all steps and all
 //! data. A run is too long for that, so it keeps an undo log for each node: a `Recording` of only
-//! the steps that are not durable yet. The code calls such a recording an `account`.
+//! the steps that are not durable yet.
 //!
 //! ```text
 //!   first: the disk  ──  steps: the unsynced changes  ──>  latest: the real files
@@ -49,7 +49,7 @@ pub(super) const ONLY_NODE: usize = 0;
 
 /// The fields that an undo log has in addition to those of every `Recording`.
 #[derive(Debug, Default)]
-pub(crate) struct Account {
+pub(crate) struct UndoLog {
     /// The numbers of the backed-up pages, for each file that calls have changed.
     pub(super) backed_up: BTreeMap<InodeId, BTreeSet<u64>>,
     /// The pages that count as clean after a failed sync, although the disk lacks them.
@@ -89,21 +89,21 @@ pub(super) fn is_small(file: &File, from: u64) -> bool {
 }
 
 impl Recording {
-    /// Creates an undo log that records nothing until `open_account`.
-    pub(crate) fn new_account(folder: PathBuf) -> Recording {
+    /// Creates an undo log that records nothing until `open_undo_log`.
+    pub(crate) fn new_undo_log(folder: PathBuf) -> Recording {
         Recording {
             folders: vec![folder],
-            account: Some(Account::default()),
+            undo_log: Some(UndoLog::default()),
             ..Recording::default()
         }
     }
 
-    pub(crate) fn is_account(&self) -> bool {
-        self.account.is_some()
+    pub(crate) fn is_undo_log(&self) -> bool {
+        self.undo_log.is_some()
     }
 
-    pub(super) fn account(&mut self) -> &mut Account {
-        self.account.as_mut().expect("only accounts get here")
+    pub(super) fn undo_log(&mut self) -> &mut UndoLog {
+        self.undo_log.as_mut().expect("only accounts get here")
     }
 
     /// Begins an entry for steps that the harness adds without a system call of the node, such as
@@ -115,9 +115,9 @@ impl Recording {
     /// Starts the undo log, with the current files counting as synced. That does nothing while the
     /// data folder does not exist, and a node may create the folder itself. So every intercepted
     /// call tries again.
-    pub(crate) fn open_account(&mut self) {
+    pub(crate) fn open_undo_log(&mut self) {
         // An undo log that is not idle has started already.
-        if !self.is_account() || !self.is_idle() {
+        if !self.is_undo_log() || !self.is_idle() {
             return;
         }
 
@@ -128,28 +128,28 @@ impl Recording {
             image.roots.push(root);
             self.first = image.clone();
             self.latest = image;
-            self.stage = RecordingStage::OpenAccount;
+            self.stage = RecordingStage::OpenUndoLog;
         }
     }
 
     /// Empties the undo log. The node's next call starts it again, so all changes until then count
     /// as synced.
-    pub(crate) fn close_account(&mut self) {
+    pub(crate) fn close_undo_log(&mut self) {
         let has_changes = self.has_changes();
         // Keep the note of a file that changed without a recorded call. The next power loss must
         // still report that it could not test this file.
         let unexplained_file = self.unexplained_file.take();
-        *self = Recording::new_account(self.folders[0].clone());
-        self.account().has_changes = has_changes;
+        *self = Recording::new_undo_log(self.folders[0].clone());
+        self.undo_log().has_changes = has_changes;
         self.unexplained_file = unexplained_file;
     }
 
     /// Empties the undo log if a call is about to rename or delete the data folder itself. Returns
     /// whether it did.
     pub(crate) fn close_if_moved(&mut self, paths: &[PathBuf]) -> bool {
-        let is_moved = self.is_account() && paths.contains(&self.folders[0]);
+        let is_moved = self.is_undo_log() && paths.contains(&self.folders[0]);
         if is_moved {
-            self.close_account();
+            self.close_undo_log();
         }
         is_moved
     }
@@ -157,41 +157,41 @@ impl Recording {
     /// Returns whether the node has ever changed its data folder.
     pub(super) fn has_changes(&mut self) -> bool {
         let mut changes = self.steps.iter().map(|step| &step.change);
-        changes.any(|it| !matches!(it, Change::Sync { .. })) || self.account().has_changes
+        changes.any(|it| !matches!(it, Change::Sync { .. })) || self.undo_log().has_changes
     }
 
     /// Catches up with changes to a file that no call has shown, before a call changes the file.
     pub(crate) fn refresh(&mut self, id: InodeId, path: &Path) {
-        let Some(account) = &mut self.account else {
+        let Some(undo_log) = &mut self.undo_log else {
             return;
         };
         // No call has changed this file yet, so take its size from the real file.
-        if !account.backed_up.contains_key(&id)
+        if !undo_log.backed_up.contains_key(&id)
             && let Ok(about) = fs::metadata(path)
         {
-            account.backed_up.insert(id, BTreeSet::new());
+            undo_log.backed_up.insert(id, BTreeSet::new());
             self.first.inodes[id].size = about.len();
             self.latest.inodes[id].size = about.len();
         }
         // If the file is watched, record where the real file differs from `latest`.
-        self.compare(id);
+        self.compare_if_watched(id);
     }
 
     /// Backs up the pages that contain `bytes`, unless that was done before. Pages of zeros are
     /// left out, because both copies read a missing page as zeros.
     pub(crate) fn back_up(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
         let end = bytes.end.min(self.size(id));
-        let Some(account) = &mut self.account else {
+        let Some(undo_log) = &mut self.undo_log else {
             return;
         };
-        let backed_up = account.backed_up.entry(id).or_default();
+        let backed_up = undo_log.backed_up.entry(id).or_default();
         let numbers = bytes.start / PAGE..end.div_ceil(PAGE);
         if numbers.clone().all(|number| backed_up.contains(&number)) {
             return;
         }
 
         let Ok(pages) = File::open(path).and_then(|file| read_pages(&file, numbers)) else {
-            account.without_backup.push(id);
+            undo_log.without_backup.push(id);
             // As with a file that changed without a recorded call, a power loss cannot test this
             // one, and must say so. `path` may be a descriptor's link in `/proc`, so note the
             // file's real name.
@@ -203,7 +203,7 @@ impl Recording {
                 let page = Page::new(&bytes);
                 self.first.inodes[id].pages.insert(number, page.clone());
                 self.latest.inodes[id].pages.insert(number, page);
-                account.pages_held += 1;
+                undo_log.pages_held += 1;
             }
         }
     }
@@ -212,7 +212,7 @@ impl Recording {
     /// too much, the call counts as synced.
     pub(crate) fn back_up_from(&mut self, id: InodeId, path: &Path, offset: u64) {
         // A symbolic link has a `target`, and no pages to back up.
-        if !self.is_account() || self.latest.inodes[id].target.is_some() {
+        if !self.is_undo_log() || self.latest.inodes[id].target.is_some() {
             return;
         }
         // Note the permissions now, because a deleted file must get them back if the deletion is
@@ -234,7 +234,7 @@ impl Recording {
         if can_back_up {
             self.back_up(id, path, offset..u64::MAX);
         } else {
-            self.account().without_backup.push(id);
+            self.undo_log().without_backup.push(id);
         }
     }
 
@@ -242,11 +242,11 @@ impl Recording {
     /// on, because a later backup would take the new content for the old. Returns whether a failed
     /// sync had dropped the page, which can now reach the disk again.
     pub(super) fn mark_dirty(&mut self, id: InodeId, number: u64) -> bool {
-        let Some(account) = &mut self.account else {
+        let Some(undo_log) = &mut self.undo_log else {
             return false;
         };
-        account.backed_up.entry(id).or_default().insert(number);
-        account.dropped.remove(&(id, number))
+        undo_log.backed_up.entry(id).or_default().insert(number);
+        undo_log.dropped.remove(&(id, number))
     }
 
     /// Handles a failed sync. Linux then marks the file's dirty pages as clean, so they reach the
@@ -254,7 +254,7 @@ impl Recording {
     /// Failures?*, ATC 2020, §3).
     pub(crate) fn drop_dirty_pages(&mut self, id: InodeId) {
         // Skip watched files, because a write through memory could repair a page unnoticed.
-        if !self.is_account() || self.watched.contains_key(&id) {
+        if !self.is_undo_log() || self.watched.contains_key(&id) {
             return;
         }
 
@@ -264,7 +264,7 @@ impl Recording {
         for step in take(&mut self.steps) {
             match &step.change {
                 Change::Page(bytes, _) if step.inode == Some(id) => {
-                    self.account().dropped.insert((id, bytes.start / PAGE));
+                    self.undo_log().dropped.insert((id, bytes.start / PAGE));
                 }
                 _ => self.steps.push(step),
             }
@@ -273,8 +273,8 @@ impl Recording {
 
     /// Keeps the write during which the power fails, so that the power loss can apply a part of it.
     pub(crate) fn tear_write(&mut self, id: InodeId, offset: u64, bytes: Vec<u8>) {
-        if let Some(account) = &mut self.account {
-            account.torn.get_or_insert(TornWrite { id, offset, bytes });
+        if let Some(undo_log) = &mut self.undo_log {
+            undo_log.torn.get_or_insert(TornWrite { id, offset, bytes });
         }
     }
 
@@ -283,7 +283,7 @@ impl Recording {
         if let Some(watched) = self.watched.remove(&id)
             && !watched.is_comparable
         {
-            self.account().too_large = Some(watched.name);
+            self.undo_log().too_large = Some(watched.name);
             self.count_as_synced([id]);
         }
     }
@@ -291,12 +291,12 @@ impl Recording {
     /// Prepares the undo log for a restart of the node. Unsynced data is still only in the cache,
     /// and can still be lost.
     pub(crate) fn note_restart(&mut self) {
-        self.account().torn = None;
+        self.undo_log().torn = None;
         self.compare_with_files();
 
         // A recovery reads dropped pages from the cache, and cannot know that the disk lacks them.
         // Few stores survive that, so these pages count as synced after a restart.
-        let dropped = take(&mut self.account().dropped);
+        let dropped = take(&mut self.undo_log().dropped);
         self.count_as_synced(BTreeSet::from_iter(dropped.into_iter().map(|(id, _)| id)));
     }
 }
