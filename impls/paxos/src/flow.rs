@@ -9,15 +9,24 @@
 //! the reported values again, a page at a time.
 //!
 //! **Fetches.** A lagging node asks for missing decisions with a `Fetch`, and repeats that at the
-//! leader's heartbeats. It waits longer if it expects a long reply.
+//! leader's heartbeats. The node waits longer if it expects a long reply.
 //!
-//! The constants are those of a server, and no search has messages that large. So `limits()` can
-//! lower them for a search. Its `weight` caps the size of a full message, for example at 8. Its
-//! `partial_weight` then caps a threshold such as `SLOW_PAGE_WEIGHT` at 4, so that some messages
-//! are above the threshold and some below.
+//! **Repeated proposals.** At its heartbeats, a leader repeats the proposals that an acceptor has
+//! not answered. After a large repetition, it skips one heartbeat for every `REPEATED_BYTES`, so
+//! that copies do not fill a slow link.
 //!
-//! The flags `UNBOUNDED` and `FETCHES_BLINDLY` turn pages and waiting off, to replay recordings of
-//! earlier releases.
+//! The constants suit a server, and no search has messages that large. So a search can lower them,
+//! through two methods of `limits()`. Both take a server's limit, and return the limit to use:
+//!
+//! | method | is for | on a server | in a search, for example |
+//! |---|---|---|---|
+//! | `weight(limit)` | the size of a full message | `limit` | 8 |
+//! | `partial_weight(limit)` | a threshold, such as `SLOW_PAGE_WEIGHT` | `limit` | 4, half of that, so that messages fall on both sides |
+//!
+//! `UNBOUNDED` and `FETCHES_BLINDLY` are not seeded bugs, although `has_bug` tests them. They
+//! restore the behaviour of earlier releases, whose traces must still replay. `UNBOUNDED` turns off
+//! pages and the limit on a message's size. `FETCHES_BLINDLY` turns off the waits before a
+//! repetition.
 
 use super::bugs::{FETCHES_BLINDLY, UNBOUNDED};
 use super::{Config, Paxos, Slot};
@@ -29,9 +38,9 @@ use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh, count_within};
 /// the values.
 pub(super) const MORE_PAGES: Slot = Slot::MAX;
 
-/// The slot of a `Prepare` that asks for nothing: its sender is still collecting the pages of other
-/// acceptors. Like `MORE_PAGES`, it is a number that no real slot has, but it is used in another
-/// message.
+/// Marks a `Prepare` as a keep-alive, in place of its slot. The candidate is still collecting the
+/// pages of other acceptors. The receiver sends no reply, and only restarts its election timer.
+/// `MORE_PAGES` has the same value, but appears only in promises.
 pub(super) const STILL_PREPARING: Slot = Slot::MAX;
 
 /// The weight from which a page counts as slow. While the candidate waits for slow pages, the other
@@ -68,8 +77,9 @@ impl Config {
     /// The maximum number of slots in a page.
     ///
     /// `Config` has no field for this, so it is derived from `chunk_max`, the size of a snapshot's
-    /// chunks. A search that splits snapshots then splits promises too: a `chunk_max` of 1 gives
-    /// pages of one slot. On a server, the square is huge, and `batch_max` decides.
+    /// chunks. A search that splits snapshots then splits promises too. Squaring keeps a tiny value
+    /// tiny: a `chunk_max` of 1 gives pages of one slot. But it makes a server's value, such as
+    /// 4096, so large that only `batch_max` limits a page.
     pub(super) fn page_slots_max(&self) -> usize {
         if self.has_bug(UNBOUNDED) {
             return usize::MAX;

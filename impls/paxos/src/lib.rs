@@ -171,8 +171,8 @@ pub struct Config {
     /// or one client session.
     ///
     /// A promise reports accepted values, and may need several messages too. Each has at most
-    /// `chunk_max` squared values, and at most `batch_max`. On a server, `batch_max` is the lower
-    /// limit. A search has a tiny `chunk_max`, and so splits promises as well as snapshots.
+    /// `chunk_max` squared values, and at most `batch_max`. On a server, `batch_max` is the
+    /// smaller. A search has a tiny `chunk_max`, and so splits promises as well as snapshots.
     pub chunk_max: usize,
     /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,

@@ -518,8 +518,8 @@ wrong_versions! {
                 --fault-interval 1700ms,partition:4s,transfer:600ms \
                 --fault-lasts 900ms,partition:3500ms,transfer:400ms --concurrency 30 --rate 1000",
         }
-        // No search finds this bug, because everything is committed once all nodes are up. A run
-        // finds it, by expecting progress while one node is paused.
+        // No predefined search finds this bug, because everything is committed once all nodes are
+        // up. A run finds it, by expecting progress while one node is paused.
         WaitsForAll = "waits-for-all" {
             about: "the leader commits an entry only when every member has it, so a single missing node stops all commits",
             source: "own: in the paper (§2), a minority of slow servers does not slow down the others",

@@ -3,7 +3,7 @@
 //! are only names here, and the code that uses a contract checks that they exist.
 //!
 //! The table `stands` limits the number of nodes that a fault may hit at the same time. A fault
-//! that is not listed has no limit. A limit has one of two forms:
+//! that no entry covers has no limit. A limit has one of two forms:
 //!
 //! | line | nodes that count against the limit |
 //! |---|---|

@@ -160,7 +160,7 @@ impl<L: Library> HostedNode<L> {
 
         let digest = node_digest(&live, host.setup(), (self.digest, &input));
         let before = self.clone();
-        // A process may run for weeks, and is never rebuilt, so only a search records the input.
+        // A process may run for weeks, and is never rebuilt, so only a model records the input.
         if !host.setup().is_process {
             self.history = Some(Arc::new(InputChain {
                 last: input,
