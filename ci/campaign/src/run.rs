@@ -8,6 +8,12 @@
 //! 4. Check the record, which gives the verdict.
 //!
 //! `run` calls that once, or several times for scenarios that need new nodes in each round.
+//!
+//! A plan only says where the faults come from. `Plan::load_schedule` turns that into a `Schedule`,
+//! which lists faults with their times and nodes. It generates them from the seed, or reads the
+//! file of `--schedule`. A plan may instead have a `playlist`: the scenarios of a campaign file.
+//! These choose times and nodes as they run, so their schedule has made-up ones, and only shows
+//! which faults to prepare for.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -48,19 +54,20 @@ pub struct FinishedRun {
 
 /// The source of a run's faults.
 pub enum FaultSource<'a> {
-    /// The plan's seed, or its file.
+    /// The plan's own schedule or playlist.
     Plan,
-    /// A list of faults that the caller has made.
+    /// A schedule that a soak has made, in place of the plan's.
     Schedule(Schedule),
-    /// The user, who is notified when the system is up.
+    /// The user of `tribunal up`, whom `Announce` notifies when the system is up.
     User(Announce<'a>),
 }
 
 /// Carries out a plan in a new folder below `out`.
 ///
-/// If a scenario has `fresh = true`, each of its rounds is a run on new nodes. These runs go on
-/// until one *decides* the verdict, as by a violation, or until all rounds are done. Only one run
-/// is returned and keeps its folder, and its report sums up all of them.
+/// If a scenario has `fresh = true`, each of its rounds is a run on new nodes. These runs take
+/// their faults from the plan's playlist, so `faults` is ignored. They go on until one *decides*
+/// the verdict, as by a violation, or until the rounds or the time are used up. Only one run is
+/// returned and keeps its folder, and its report sums up all of them.
 pub async fn run(
     plan: &Plan,
     faults: FaultSource<'_>,
@@ -102,8 +109,9 @@ pub async fn run(
         );
         let finished = Box::pin(next_run).await?;
 
-        // Keep the run that decides the verdict. Otherwise keep the latest, but never replace a run
-        // that passed with one whose round did not count.
+        // Keep the run that decides the verdict, or else the latest. But a run may neither pass nor
+        // decide: a step of its scenario was not completed in time, and the round is tried again or
+        // the time is up. Such a run says nothing, so it never replaces one that passed.
         let is_decided = runs.add(&finished.report, began.elapsed());
         let has_passed = |run: &FinishedRun| run.report.verdict == Conclusion::Valid;
         let would_lose_a_pass = kept.as_ref().is_some_and(has_passed) && !has_passed(&finished);
@@ -120,6 +128,7 @@ pub async fn run(
         }
     }
 
+    // `next_plan` returns the first plan however short the time limit is, so there is a run.
     let mut kept = kept.expect("any time has room for one run");
     runs.sum_up(&mut kept.report, interrupt.is_set());
     folder::point_latest(out, &kept.report.run);
@@ -200,8 +209,7 @@ async fn run_once(
     // Step 4.
     record.timeline.enter(Phase::Check);
     // A *control* repeats the load or the user's tests on a new system without faults. It shows
-    // whether the load itself can cause an outage. It runs only if that can change the verdict, and
-    // if `watch_faultless_hang` has not answered the question already.
+    // whether the load itself can cause an outage. It runs only if that can change the verdict.
     let control = Control {
         plan,
         record: &record,
@@ -209,7 +217,9 @@ async fn run_once(
         progress: &progress,
         is_left_running: leave_running,
     };
-    if record.course.control.is_none() {
+    // `watch_faultless_hang` answers the same question, and records its result in the same field.
+    let has_control_result = record.course.control.is_some();
+    if !has_control_result {
         record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;
     }
     progress.set_phase(Phase::Check);
@@ -231,11 +241,11 @@ async fn run_once(
 fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result<RunFolder> {
     let folder = RunFolder::create(out, plan)?;
     match plan.faults.playlist {
-        // A playlist holds the scripts of scenarios, whose faults are decided as they run. Its
-        // schedule only has examples of such faults, so it is not saved.
+        // The schedule of a playlist is made up, so a replay must not use it.
         Some(_) => folder.save_plan(plan, &Schedule::default())?,
         None => folder.save_plan(plan, schedule)?,
     }
+    // If the user's programs define the workload, copy them too.
     if let Some(programs) = plan.load.workload.own {
         programs.keep_in(folder.absolute())?;
     }

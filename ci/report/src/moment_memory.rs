@@ -1,27 +1,24 @@
 //! The file `SYSTEM.moments.json`, in which a soak keeps what it has learnt, so that the next soak
 //! can go on from there.
 //!
-//! A soak looks for rare trigger points, and injects faults at them. The code calls a trigger point
-//! a *moment*. It is a kind of log line, or of file operation (a *call*), such as `create
-//! snap/tmp*`. The memory has:
-//!
-//! - a `MomentRecord` for each moment, which says how often it came. The fewer its `occasions`, the
-//!   rarer it is, and the sooner the soak targets it;
-//! - `Situation`s, which say how to reach moments again. Each has a *lead*, such as "n3 returns
-//!   after 12 s under this load", and as its *targets* the moments that followed.
-//!
-//! A situation *owns* a moment if it is the soak's way to reach that moment, usually because it
-//! showed the moment first. For example, n3 creates a snapshot file on its return, and meanwhile
-//! writes to its log, as it always does:
+//! A soak looks for rare trigger points, which the code calls *moments*, and injects faults at
+//! them. For example, n3 returns after 12 s and creates a snapshot file. Meanwhile it writes to its
+//! log, as it always does. The soak remembers that as a `Situation`, so that it can repeat it:
 //!
 //! ```text
-//! lead      n3 returns after 12 s
-//! targets   create snap/tmp*    owned
-//!           write wal/*         not owned; since: create snap/tmp*
+//! lead      n3 returns after 12 s    the conditions to repeat
+//! targets   create snap/tmp*         a moment that followed; `is_own`
+//!           write wal/*              another; `since`: create snap/tmp*
 //! ```
 //!
-//! The soak decides what to add. This file reads and writes the memory, merges those of several
-//! shards (`join`), and keeps it small (`forget_excess`).
+//! The situation *owns* the first target: it is the soak's way to reach that moment, usually
+//! because it showed the moment first. The second target is common, and is of interest here only
+//! because it follows the first.
+//!
+//! Apart from the situations, each moment has one `MomentRecord`, which says how rare it is.
+//!
+//! The soak decides what to add. This file reads and writes the memory, merges those of parallel
+//! soaks (`join`), and keeps it small (`forget_excess`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,9 +62,8 @@ pub struct MomentMemory {
     pub seconds: f64,
     /// The kinds of fault that the soaks could target at moments.
     pub faults: BTreeSet<FaultKind>,
-    /// A soak finds moments with *ladders*: runs that keep one node away for longer and longer.
-    /// This counts those that were begun, so that the next one takes another node and kind of
-    /// fault.
+    /// The number of times that a soak has begun to look for moments by keeping one node away for
+    /// longer and longer. The count makes the next attempt take another node and kind of fault.
     pub ladders: u64,
     /// The last restart that was measured, in milliseconds.
     pub restart_ms: u64,
@@ -83,8 +79,10 @@ pub struct MomentRecord {
     /// The number of times that the moment came. Events within a tenth of a second may count as
     /// one.
     pub count: u64,
-    /// The number of times that a fault, or the load of a run, led to the moment at a node.
-    /// Runs that repeat a lead do not count, because they bring the moment about on purpose.
+    /// The number of times that a fault, or the load of a run, led to the moment at a node. If n3
+    /// logs a line 50 times after one restart, a second apart, `count` grows by 50 and this by 1.
+    /// The fewer occasions, the rarer the moment, and the sooner the soak targets it. Runs that
+    /// repeat a lead add none, because they bring the moment about on purpose.
     pub occasions: u64,
     /// The faults that came at the moment, in all situations together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -111,13 +109,12 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// True if the situation owns this moment. Otherwise the moment is a common call that came
-    /// while the node did something new.
+    /// True if the situation owns this moment. Otherwise the moment is a common file operation that
+    /// came while the node did something new.
     pub is_own: bool,
-    /// For such a common call, the new call that came before it, such as the creation of the
-    /// snapshot's file. A fault waits for that call first, so that it does not hit an earlier,
-    /// ordinary write. When the soak chooses targets, this one counts as being as rare as that
-    /// call.
+    /// For such a common operation, the new one that came before it, such as the creation of the
+    /// snapshot's file. A fault waits for the new operation first, so that it does not hit an
+    /// earlier, ordinary write. The soak ranks this target as if it were as rare as the new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// The number of faults of each kind that came at the moment in this situation.
@@ -204,7 +201,7 @@ impl MomentMemory {
         self.moments.binary_search_by(|it| it.moment.cmp(moment))
     }
 
-    /// Adds what another soak has learnt. Shards may have begun with the same file, so counts are
+    /// Adds what another soak has learnt. Both may have begun with the same file, so counts are
     /// merged by their maximum, and not added.
     pub fn join(&mut self, other: MomentMemory) {
         self.seconds = self.seconds.max(other.seconds);
@@ -242,9 +239,9 @@ impl MomentMemory {
         self.limit_moments();
 
         let mut situations = std::mem::take(&mut self.situations);
-        // Drop the targets whose records are gone. If too many remain, prefer those that a fault
-        // can wait for, then file operations (`is_on_file`), and then owned moments.
-        let can_be_awaited = |it: &MomentTarget| {
+        // Drop the targets whose records are gone. If too many remain, prefer those that can be
+        // aimed at, then file operations (`is_on_file`), and then owned moments.
+        let can_be_aimed_at = |it: &MomentTarget| {
             self.record_of(&it.moment)
                 .is_some_and(MomentRecord::can_be_aimed_at)
         };
@@ -252,7 +249,7 @@ impl MomentMemory {
             targets.retain(|it| self.record_of(&it.moment).is_some());
             if targets.len() > TARGETS_MAX {
                 targets.sort_by_key(|it| {
-                    Reverse((can_be_awaited(it), it.moment.is_on_file(), it.is_own))
+                    Reverse((can_be_aimed_at(it), it.moment.is_on_file(), it.is_own))
                 });
                 targets.truncate(TARGETS_MAX);
             }
@@ -269,7 +266,7 @@ impl MomentMemory {
     }
 
     /// Keeps at most `MOMENTS_MAX` records. Prefers moments that have had a fault, then those that
-    /// a fault can wait for, and then those that came most often.
+    /// can be aimed at, and then those that came most often.
     fn limit_moments(&mut self) {
         let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
         self.moments.sort_by_key(|it| Reverse(worth(it)));
@@ -280,8 +277,8 @@ impl MomentMemory {
     }
 
     /// Returns the `occasions` of the rarest moment that is still to be tried in a situation, or
-    /// `u64::MAX` if there is none. Such a moment is owned, its lead still reaches it, and some
-    /// kind of fault has not come at it yet.
+    /// `u64::MAX` if there is none. Such a moment is owned and can be aimed at, its lead still
+    /// reaches it, and some kind of fault has not come at it yet.
     fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
         let is_still_to_try = |it: &&MomentTarget| {
             let has_had_all_faults = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
@@ -289,14 +286,18 @@ impl MomentMemory {
         };
         let to_try = situation.targets.iter().filter(is_still_to_try);
         let records = to_try.filter_map(|it| self.record_of(&it.moment));
-        let aimable = records.filter(|it| it.can_be_aimed_at());
-        aimable.map(|it| it.occasions).min().unwrap_or(u64::MAX)
+        records
+            .filter(|it| it.can_be_aimed_at())
+            .map(|it| it.occasions)
+            .min()
+            .unwrap_or(u64::MAX)
     }
 }
 
 impl MomentRecord {
-    /// Returns whether a fault can wait for this moment: it is a file operation (`is_on_file`), or
-    /// a log line that has come again. A line that came only once may be made of data.
+    /// Returns whether a fault can be aimed at this moment, which must then come again. That holds
+    /// for a file operation (`is_on_file`), and for a log line that has come more than once. A line
+    /// that came only once may contain a key or a value of that run, and never match again.
     pub fn can_be_aimed_at(&self) -> bool {
         self.moment.is_on_file() || self.count > 1
     }

@@ -4,8 +4,9 @@
 //! A command line is a list of *words*, as in `run raft --time 5s -- cargo test`. The words after
 //! `--` are the user's test, so flags are looked for and added before it.
 //!
-//! A child gets time to clean up after itself. It is first asked to end, and is killed only if it
-//! is still there `EXIT_GRACE` after its time limit.
+//! On Unix, a child gets time to clean up after itself. It is first asked to end, and is killed
+//! only if it is still there `EXIT_GRACE` after its time limit. On Windows, the request to end
+//! already kills it.
 
 #[cfg_attr(unix, path = "child/unix.rs")]
 #[cfg_attr(windows, path = "child/windows.rs")]

@@ -1,11 +1,18 @@
-//! A log as its user names it: a file, a pipe, or several files that form one history.
+//! Reads the input of `tribunal verify`. A `Log` is a file, a pipe, or several files that form one
+//! history.
 //!
-//! A log can be read repeatedly, with different [`Meanings`](crate::Meanings) each time. If
-//! something in it is unclear, such as the meaning of a field, the reader raises a *question* with
-//! possible answers. The caller can then read the log once with each answer.
+//! Another tool's log may be unclear: a time, for example, may be the start of a call or its
+//! end. The reader then raises a *question* with possible answers. The chosen
+//! answers are the [`Meanings`](crate::Meanings) in `ReadOptions`, so the caller can read the log
+//! once with each answer. A parser gets them inside a `Vocabulary`, which also notes how it took
+//! each status word.
 //!
-//! There are three ways to read it: `read` returns the whole history, `pack` a compact form of it,
-//! and `survey` only the facts from its beginning. Each uses an `OpenFiles` of its own.
+//! There are three ways to read a log, and each uses an `OpenFiles` of its own:
+//!
+//! - `read` returns the whole history.
+//! - `pack` returns a compact form of it.
+//! - `survey` sums up the clients, keys and times of its first records. From these, `verify`
+//!   estimates whether several files are parts of one history.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
@@ -98,7 +105,8 @@ impl Log {
 
     /// Creates one log from the records of all these files, of which there must be at least one. A
     /// record that names no client belongs to a client named after its file. The same name in two
-    /// files means two clients, unless the later file continues where the earlier one ends.
+    /// files means two clients, unless its calls in the second file follow those in the first, as
+    /// in a rotated log.
     pub fn of_files(files: Vec<(PathBuf, Format)>) -> Log {
         let (paths, formats) = files.into_iter().unzip();
         Log {
@@ -136,9 +144,11 @@ impl Log {
             return self.read_own_files(options);
         }
 
-        let words = Vocabulary::new(options.meanings.clone());
+        let vocabulary = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
-        let history = files.open(&words).and_then(|it| read_contents(it, words));
+        let history = files
+            .open(&vocabulary)
+            .and_then(|it| read_contents(it, vocabulary));
 
         let mut history = history.map_err(|error| files.locate(error))?;
         files.finish(&mut history);
@@ -146,14 +156,16 @@ impl Log {
     }
 
     /// Reads several files in Tribunal's own format, each as a history, and merges their events.
+    /// `OpenFiles::open` cannot join them: it chains the raw records of other tools, whereas these
+    /// files are parsed straight into events.
     fn read_own_files(&self, options: &ReadOptions) -> Result<History, ReadError> {
         let files = OpenFiles::new(self, options.clone());
         let mut parts = Vec::new();
         for (number, path) in self.paths.iter().enumerate() {
-            let words = Vocabulary::default();
+            let vocabulary = Vocabulary::default();
             let part = files
-                .open_file(number, &words)
-                .and_then(|it| read_contents(it, words));
+                .open_file(number, &vocabulary)
+                .and_then(|it| read_contents(it, vocabulary));
             let mut part = part.map_err(|error| error_in(path, error))?;
             files.decodings[number].finish(&mut part, path, Format::Jsonl);
             parts.push((path.clone(), part));
@@ -190,9 +202,9 @@ impl Log {
             reading: options,
             batch_records: BATCH_RECORDS,
         };
-        let words = Vocabulary::new(options.meanings.clone());
-        let packer = files.open(&words);
-        let packer = packer.and_then(|it| stream.pack(it, words, is_wanted));
+        let vocabulary = Vocabulary::new(options.meanings.clone());
+        let packer = files.open(&vocabulary);
+        let packer = packer.and_then(|it| stream.pack(it, vocabulary, is_wanted));
 
         let mut packed = match packer {
             Ok(Some(packer)) => packer.finish(),
@@ -208,8 +220,8 @@ impl Log {
         Ok(Some(packed))
     }
 
-    /// Reads at most `records_max` records, to learn who wrote the log and when. Returns `None` if
-    /// they are not another tool's records, or cannot be read.
+    /// Sums up the first `records_max` records, for a comparison with other files. Returns `None`
+    /// unless the log is a single readable file of another tool's records.
     pub fn survey(&self, options: &ReadOptions, records_max: usize) -> Option<Survey> {
         self.only_file()?;
 
@@ -228,10 +240,10 @@ impl Log {
     }
 
     fn try_survey(&self, options: &ReadOptions, records_max: usize) -> ParseResult<Option<Survey>> {
-        let words = Vocabulary::new(options.meanings.clone());
+        let vocabulary = Vocabulary::new(options.meanings.clone());
         let files = OpenFiles::new(self, options.clone());
-        match files.open(&words) {
-            Ok(Contents::Records(records)) => Survey::of(records, words, records_max),
+        match files.open(&vocabulary) {
+            Ok(Contents::Records(records)) => Survey::of(records, vocabulary, records_max),
             _ => Ok(None),
         }
     }
@@ -266,15 +278,15 @@ impl<'a> OpenFiles<'a> {
 
     /// Opens the log. Several files become one sequence of records, and are opened as it reaches
     /// them.
-    fn open(&self, words: &Vocabulary) -> ParseResult<Contents<'_>> {
+    fn open(&self, vocabulary: &Vocabulary) -> ParseResult<Contents<'_>> {
         if self.log.paths.len() == 1 {
-            return self.open_file(0, words);
+            return self.open_file(0, vocabulary);
         }
 
         // The closure outlives the borrowed vocabulary, so it needs its own.
-        let words = Vocabulary::new((*words.meanings).clone());
+        let vocabulary = Vocabulary::new((*vocabulary.meanings).clone());
         let open = move |number| {
-            match self.open_file(number, &words)? {
+            match self.open_file(number, &vocabulary)? {
             Contents::Records(records) => Ok(records),
             _ => Err(Position::of_line(1).expected(
                 "only logs in JSON, CSV or EDN, or only files in Tribunal's own format, to read them together",
@@ -285,7 +297,7 @@ impl<'a> OpenFiles<'a> {
         Ok(Contents::Records(Box::new(joined)))
     }
 
-    fn open_file(&self, number: usize, words: &Vocabulary) -> ParseResult<Contents<'_>> {
+    fn open_file(&self, number: usize, vocabulary: &Vocabulary) -> ParseResult<Contents<'_>> {
         let mut text: Box<dyn Read> = match &self.log.pipe {
             Some(pipe) => Box::new(Pipe::replay(pipe)),
             None => Input::open_text(&self.log.paths[number], self.begun, self.options.time)?,
@@ -300,7 +312,7 @@ impl<'a> OpenFiles<'a> {
             self.bytes.set(self.bytes.get() + count);
             Ok(count)
         });
-        self.decodings[number].open(counted, self.log.formats[number], words)
+        self.decodings[number].open(counted, self.log.formats[number], vocabulary)
     }
 
     /// Converts a parser's error into one that names the right file and its own line number.

@@ -1,18 +1,26 @@
-//! Writes the line `liveness` of a run's report. If the system did not serve when it had to, that
-//! is an *outage*, and this file classifies and describes it. [The rules](crate::rules) then decide
-//! whether something excuses it, such as an overloaded host. For that, each violation states the
-//! time in which the run `Waited` in vain.
+//! Writes the line `liveness` of a run's report, such as:
 //!
-//! The run's `course` records an outage in one of three ways:
+//! ```text
+//! liveness  valid  served 8.0 ms after the heal
+//! ```
+//!
+//! If the system did not serve when it had to, that is an *outage*. The run's `course`, its record
+//! of what happened, shows an outage in one of three ways:
 //!
 //! - `survivors`: the remaining nodes did not serve while a minority was down.
 //! - `stuck`: the cluster did not serve after the last heal.
-//! - `breakdown`, with a *lapse*: a kind of operation failed for longer than the limit of
-//!   [the recovery rule](tribunal_record::recovery), although no fault was in place.
+//! - `lapse()`: a kind of operation failed for longer than the limit of
+//!   [the recovery rule](tribunal_record::recovery), although no fault was in place. A lapse is one
+//!   kind of `breakdown`, which is any malfunction that ends the load early. The other kinds, such
+//!   as a follower that stays behind, are reported elsewhere.
 //!
-//! `Outage::of` classifies these, and `check` builds the line. A `Check` has a short text for that
-//! line (`about`), a sentence for the verdict (`says`), and details in JSON (`witness`). The file
-//! ends with the separate line `availability`.
+//! `check` describes the outage as a violation. [The rules](crate::rules) then decide whether
+//! something excuses it, such as an overloaded host. For that, `Outage::of` classifies it, and the
+//! violation states the time in which the run `Waited` in vain.
+//!
+//! A `Check` has the text of the line (`about`), and a sentence for the verdict (`says`). A
+//! violation also has details, in JSON (`witness`) and for the terminal (`shown`). The file ends
+//! with the separate line `availability`.
 //!
 //! In a system of several services, only some nodes get clients: the first `client_nodes()`.
 
@@ -33,7 +41,8 @@ use tribunal_terminal::units::HumanTime;
 use super::control;
 use super::edges::NodeEdges;
 
-/// The way in which a system has not served. A run reports only one.
+/// The way in which a system has not served. A run reports only one. Each variant has its own entry
+/// in the table of `crate::rules`. `check` itself matches only on `WithoutMinority`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
     /// The remaining nodes did not serve while a minority was down.
@@ -94,6 +103,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     let mut check = match Outage::of(plan, course) {
         Some(Outage::WithoutMinority) => minority_violation(course.survivors.as_ref()?),
         Some(_) if course.stuck.is_none() => lapse_violation(course, &plan.system, &edges)?,
+        // The cluster is stuck, or there was no outage.
         _ => check_recovery(course, &plan.system, &edges)?,
     };
     if let Some(says) = &mut check.says {
@@ -166,7 +176,8 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);
-    Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says))
+    let shown = why.clone();
+    Some(Check::invalid(LIVENESS, about, witness, shown, waited).saying(says))
 }
 
 /// Returns the services of these nodes, if the system has named services.
@@ -178,11 +189,14 @@ fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
     Some(names)
 }
 
-/// Returns whether some nodes hang after a restart, and nothing else is wrong. Each hung node
-/// leaves one entry in `unhealed`. So equal counts mean that no other heal has failed.
+/// Returns whether some nodes hang after a restart, and nothing else is wrong: no process has
+/// exited by itself, and all other faults were healed.
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
-    hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung
+    let has_unexpected_exit = !course.exits.is_empty();
+    // Each hung node leaves one entry in `unhealed`, so any further entry is another failed heal.
+    let are_other_faults_healed = course.healing.unhealed.len() == hung;
+    hung > 0 && !has_unexpected_exit && are_other_faults_healed
 }
 
 /// Builds the violation for nodes that did not serve while a minority was down.
@@ -228,7 +242,8 @@ fn lapse_violation(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> O
         _ => FailureKind::NoRecovery,
     };
     let waited = Waited::Between(lapse.time.clone());
-    Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(kind.because(says)))
+    let shown = why.clone();
+    Some(Check::invalid(LIVENESS, about, witness, shown, waited).saying(kind.because(says)))
 }
 
 /// Returns whether some node may still serve. Of the `nodes` nodes with clients, that is any whose
@@ -255,5 +270,6 @@ pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
         Waited::Never
     };
     let says = FailureKind::LowAvailability.because(format!("Only {about}."));
-    Check::invalid("availability", about, json!(counts), String::new(), waited).saying(says)
+    let shown = String::new();
+    Check::invalid("availability", about, json!(counts), shown, waited).saying(says)
 }

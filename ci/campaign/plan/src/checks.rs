@@ -68,6 +68,8 @@ impl CheckPlan {
         let level = options.level.clone();
         let level = level.or_else(|| default_level(info, workload));
 
+        // This is `workload.judge`, except for the workload `log`. There, the field is for history
+        // files of that name, whose operations differ from those of a run.
         let mut judge = workload.judge_of_run();
         if let Some(level) = &level {
             validate_level(level, info, workload)?;
@@ -253,13 +255,16 @@ fn validate_stop_on_invalid(
     Ok(())
 }
 
-/// Returns the isolation level for a workload, if the system promises less than the workload's own.
+/// Returns the isolation level of a run without `--level`, or `None` to keep the workload's usual
+/// check. The level follows from the system's promise: the `level` in its manifest, or else the
+/// level of its default workload.
 fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
     if let Some(level) = info.manifest().and_then(|it| it.says.level.as_deref()) {
         return level_to_check(level, workload.judge);
     }
 
-    // A system whose own workload has a weaker level promises no more for the others.
+    // If the system's default workload is checked at less than strict serializability, the system
+    // promises no more for other workloads.
     match tribunal_workload::named(info.workload)?.judge {
         Judge::History(Checker::Level(level)) if level != Level::StrictSerializable => {
             level_to_check(level.name(), workload.judge)
@@ -272,7 +277,9 @@ fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
 /// decides:
 ///
 /// - Strict serializability is replaced by the promised level.
-/// - A bank gets snapshot isolation, the only level that its checker accepts.
+/// - A bank gets snapshot isolation, whichever level is promised. Its checker has only two modes:
+///   strict serializability by default, and one that lets a read return an old snapshot. Any level
+///   selects the second, and `validate_level` accepts only this name for it.
 /// - Any other judge stays as it is, and the result is `None`.
 fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     let level = match usual {

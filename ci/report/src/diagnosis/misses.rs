@@ -19,14 +19,14 @@
 //!
 //! | cause | is excluded if |
 //! |---|---|
-//! | lag: a replica is behind | every node lacks the write, or the leader does, or a cas succeeded on the old value |
+//! | lag: a replica is behind | (1) every node lacks the write in the end, or (2) a cas succeeded on the old value, or (3) no missed write of any key came back, and there are further signs of loss |
 //! | a cas ignores its condition | plain reads miss writes too |
 //! | repetition: a retry wrote the old value again | every write of the old value was acknowledged before the missed write began |
 //! | a failed write took effect | no write of the old value has failed since the missed write began |
 //! | loss of the write | a later read returns it |
 //!
-//! Lag can never be excluded with certainty, because a replica may be any amount behind. So two of
-//! the three rules for a loss are heuristics; see `find_loss`. They decide only the name in the
+//! Lag can never be excluded with certainty, because a replica may be any amount behind. So rules 1
+//! and 3 are heuristics; `find_loss` has an example of each rule. They decide only the name in the
 //! report, and never the verdict.
 //!
 //! Most functions take a `Scene`: the history, indexed to tell the node and the time of an
@@ -135,8 +135,9 @@ impl<'a> Miss<'_, 'a> {
     /// 3. Report the reads that a loss does not explain as stale.
     ///
     /// Each finding has a `Fate`, which says what became of the missed write. It came back
-    /// (`Survived`), or every node lacks it in its last reads (`GoneInTheEnd`), or it was
-    /// overwritten or the history ended before any read returned it again (`Unseen`).
+    /// (`Survived`), or every node lacks it in its last reads (`GoneInTheEnd`). `Unseen` claims
+    /// neither, only that no read returned the write again. A repetition gets that fate, as does a
+    /// loss that the last reads do not prove.
     pub fn classify(&self, scene: &Scene<'_>, habits: &Habits) -> Vec<Finding<'a>> {
         if habits.has_only_repetitions && self.looks_like_repetition(scene) {
             return vec![self.finding(Anomaly::AppliedTwice, *self.first_read(), Fate::Unseen)];
@@ -318,8 +319,8 @@ impl<'a> Miss<'_, 'a> {
             return false;
         }
 
-        // `has_rested` holds for a read that began at least a second after the given time, and
-        // after any fault. Its node has had the time to catch up.
+        // `has_rested` means that a read's node has had the time to catch up: the read began over a
+        // second after the given time, and after any fault.
         let written = scene.time_of(self.write.operation).end;
         let late_reads = reads
             .iter()
@@ -357,8 +358,9 @@ impl<'a> Miss<'_, 'a> {
         let is_late =
             |read: &Read<'_>| self.time_since_write(scene, read) > LAG_FACTOR * habits.longest_lag;
 
-        // With `ends_at_rest`, the caller knows that the last reads show the final state.
-        scene.ends_at_rest
+        // If the caller vouches for the last reads, neither condition is needed.
+        let last_reads_show_final_state = scene.ends_at_rest;
+        last_reads_show_final_state
             || last_reads
                 .iter()
                 .any(|read| is_up_to_date(read) && is_late(read))
@@ -367,9 +369,10 @@ impl<'a> Miss<'_, 'a> {
     /// Returns whether a write was probably lost, going only by the reads that missed it.
     /// `last_reads` has each node's last such read. Either of these is enough:
     ///
-    /// - Two of the three signs below hold, and the write was overwritten later. The last write of
-    ///   a key does not qualify, because the final reads are better evidence for it, and rule 1 has
-    ///   used them.
+    /// - The write was overwritten later, and two of these three signs hold: all of several nodes
+    ///   missed it; a node returned it and then missed it; every node misses writes in this store
+    ///   (`has_misses_everywhere`). The last write of a key does not qualify, because the final
+    ///   reads are better evidence for it, and rule 1 of `find_loss` has used them.
     /// - The leader or all nodes lacked the write, and a fault was in place between the write and
     ///   the first read that missed it. A crash or a failover is the usual occasion for a loss.
     fn has_signs_of_loss(
@@ -496,7 +499,8 @@ impl<'a> Miss<'_, 'a> {
         &self.reads[..before.count()]
     }
 
-    /// Returns the rest of the reads that missed the write. The write never came back after these.
+    /// Returns the reads that missed the write, except `reads_before_last_sighting`. The write
+    /// never came back after these.
     fn reads_since_last_sighting(&self) -> &[Read<'a>] {
         &self.reads[self.reads_before_last_sighting().len()..]
     }

@@ -102,14 +102,17 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
 }
 
 impl LiveStage<'_> {
-    /// Returns a fault of this kind to inject, if none has taken effect yet. Two cases get a try:
+    /// Returns a fault of this kind to inject, if none has taken effect yet. Only two cases get a
+    /// try:
     ///
-    /// - The fault is on an *edge*, which is the connections from one service to another. The
-    ///   caller may have been idle, so the fault may take effect if it is held for longer.
-    /// - The user named the kind, and it was never injected. The verdict does not need that of a
-    ///   default kind, nor of every kind of `--faults all`.
+    /// - The fault is on an *edge*: the connections from one service to another. Its effect depends
+    ///   on traffic, and the calling service may have been idle. So holding it for longer can help.
+    /// - The user named the kind in `--faults`, and it was never injected. That would make the
+    ///   verdict unknown. With the default kinds or `--faults all`, a kind that was never injected
+    ///   does no harm, as long as some other fault took effect.
     ///
-    /// Each try takes the next such fault of the schedule.
+    /// Each try takes the next such fault from the plan's schedule. The journal's would not do,
+    /// because it lists only the faults that have come so far.
     fn fault_without_effect(
         &self,
         kind: FaultKind,
@@ -123,13 +126,13 @@ impl LiveStage<'_> {
         }
 
         let has_user_named_kinds = !plan.faults.is_default && !plan.faults.has_all_kinds;
-        let mut faults = plan.load_schedule().ok()?.faults;
-        faults.retain(|it| it.fault == kind);
+        let mut planned = plan.load_schedule().ok()?.faults;
+        planned.retain(|it| it.fault == kind);
         let is_named_and_untried = has_user_named_kinds && reports.is_empty();
-        faults.retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named_and_untried);
+        planned.retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named_and_untried);
         // `checked_rem` gives `None` if no fault is left.
-        faults
-            .get(earlier_tries.checked_rem(faults.len())?)
+        planned
+            .get(earlier_tries.checked_rem(planned.len())?)
             .cloned()
     }
 
@@ -147,10 +150,8 @@ impl LiveStage<'_> {
             _ => untested::untested_faults(system, &self.load.run().exposure(), &reports),
         };
         let report = untested.get(earlier_tries.checked_rem(untested.len())?)?;
-        self.journal
-            .schedule
-            .faults
-            .get(report.id as usize)
-            .cloned()
+        // A report's `id` is its fault's index among those that have come so far.
+        let faults_so_far = &self.journal.schedule.faults;
+        faults_so_far.get(report.id as usize).cloned()
     }
 }
