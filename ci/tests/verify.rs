@@ -50,6 +50,48 @@ fn the_verdict_of_the_run_is_shown_next_to_the_new_verdict() {
     assert!(report["files"][0].get("recorded").is_none());
 }
 
+/// Verifies a log with an invocation and a completion for each call. A call has its operation, its
+/// argument, and the fields of its completion. Returns the exit code and the output.
+fn verify_calls(calls: &[(&str, &str, &str)]) -> (i32, String) {
+    let mut text = String::new();
+    for (f, argument, completion) in calls {
+        let start = format!(r#"{{"process":0,"f":"{f}""#);
+        text += &format!("{start},\"type\":\"invoke\",\"value\":{argument}}}\n");
+        text += &format!("{start},{completion}}}\n");
+    }
+
+    let folder = TestFolder::new();
+    let path = folder.path().join("calls.jsonl");
+    fs::write(&path, text).expect("the folder is mine");
+    let done = tribunal(&["verify", &path.to_string_lossy()]);
+    (done.code, done.stdout + &done.stderr)
+}
+
+#[test]
+fn a_dequeue_of_unknown_outcome_may_take_as_many_elements_as_it_asked_for() {
+    let after_lost_dequeue = |asked| {
+        verify_calls(&[
+            ("enqueue", "1", r#""type":"ok","value":1"#),
+            ("enqueue", "2", r#""type":"ok","value":2"#),
+            ("enqueue", "3", r#""type":"ok","value":3"#),
+            ("enqueue", "4", r#""type":"ok","value":4"#),
+            ("dequeue", asked, r#""type":"info","value":null"#),
+            ("dequeue", asked, r#""type":"ok","value":[4]"#),
+            ("dequeue", asked, r#""type":"ok","value":[]"#),
+        ])
+    };
+
+    for asked in ["3", "1000000000"] {
+        let (code, output) = after_lost_dequeue(asked);
+        assert_eq!(code, 0, "{output}");
+    }
+    for asked in ["2", "null"] {
+        let (code, output) = after_lost_dequeue(asked);
+        assert_eq!(code, 1, "{output}");
+        assert!(output.contains("was assumed to take no more"), "{output}");
+    }
+}
+
 #[test]
 fn a_history_that_lost_lines_proves_nothing() {
     let (_out, path) = runs();

@@ -14,9 +14,10 @@
 //! (`Timing::InOrder`).
 
 use std::collections::{BTreeSet, HashMap};
+use std::slice;
 
 use crate::synonyms::normalize;
-use crate::{Event, History, HistoryError, Kind, Pair, Process, Value};
+use crate::{Event, History, HistoryError, Kind, Operation, Outcome, Pair, Process, Value};
 
 /// The maximum number of operations that splitting may add.
 const PARTS_MAX: usize = 5_000_000;
@@ -125,6 +126,10 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
     let enqueues = operations.iter().filter(|it| it.f == "enqueue");
     let enqueue_of: HashMap<_, _> = enqueues.clone().map(|it| (&it.argument, it)).collect();
     let are_unique = enqueue_of.len() == enqueues.count();
+    let unreturned = count_unreturned(&operations);
+    let has_unknown_batch = operations
+        .iter()
+        .any(|it| it.f == "dequeue" && it.outcome == Outcome::Info);
 
     replace_with_parts(history, |begin, end| {
         let elements = match end.filter(|it| it.kind != Kind::Info) {
@@ -132,9 +137,7 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             // An empty batch becomes one dequeue that finds the queue empty.
             Some(end) if end.value.as_list()?.is_empty() => vec![Value::Null],
             Some(end) => end.value.as_list()?.to_vec(),
-            // A dequeue of unknown outcome may have taken a whole batch. Assume that this was no
-            // longer than the longest batch in the history.
-            None => vec![Value::Null; longest.max(1)],
+            None => vec![Value::Null; unknown_batch_length(&begin.value, longest, unreturned)],
         };
 
         // Suppose that the enqueue of 1 completed before that of 2 began, and a dequeue returns
@@ -146,7 +149,7 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
         let is_reversed = batch_enqueues.any(|enqueue| {
             // Look for an enqueue that completed before that of an earlier element began.
             latest_invocation = latest_invocation.max(enqueue.invoked);
-            enqueue.outcome != crate::Outcome::Info && enqueue.completed < Some(latest_invocation)
+            enqueue.outcome != Outcome::Info && enqueue.completed < Some(latest_invocation)
         });
         let part = |element| ("dequeue", begin.key.clone(), element);
         let parts = elements.into_iter().map(part).collect();
@@ -156,9 +159,52 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
         };
         Some((parts, timing))
     })?;
+
     let warning = "a dequeue of several elements was checked element by element, not as one step";
     history.warnings.push(warning.to_owned());
+    if has_unknown_batch {
+        history.warnings.push(format!(
+            "a dequeue with an unknown outcome was assumed to take no more elements than its \
+             argument asks for, or than the longest batch has ({longest})"
+        ));
+    }
     Ok(())
+}
+
+/// Returns the number of elements that may have been enqueued, and that no dequeue has returned.
+fn count_unreturned(operations: &[Operation]) -> usize {
+    let mut counts: HashMap<_, usize> = HashMap::new();
+    for enqueue in operations.iter().filter(|it| it.f == "enqueue") {
+        if enqueue.outcome != Outcome::Fail {
+            *counts.entry((&enqueue.key, &enqueue.argument)).or_default() += 1;
+        }
+    }
+
+    for dequeue in operations.iter().filter(|it| it.f == "dequeue") {
+        let Outcome::Ok(batch) = &dequeue.outcome else {
+            continue;
+        };
+        for element in batch.as_list().unwrap_or(slice::from_ref(batch)) {
+            if let Some(count) = counts.get_mut(&(&dequeue.key, element)) {
+                *count = count.saturating_sub(1);
+            }
+        }
+    }
+    counts.values().sum()
+}
+
+/// Returns the most elements that a dequeue of unknown outcome may have taken.
+///
+/// A number in its `argument` is read as the size of the batch that it asked for. The dequeue
+/// cannot have taken more than the `unreturned` elements, which keeps a huge number cheap. Without
+/// such an argument, the `longest` batch of the history stands in. With no limit at all, one
+/// timeout would excuse the loss of any number of elements.
+fn unknown_batch_length(argument: &Value, longest: usize, unreturned: usize) -> usize {
+    let asked = match argument {
+        Value::Int(number) => usize::try_from(*number).unwrap_or(0),
+        _ => 0,
+    };
+    asked.min(unreturned).max(longest).max(1)
 }
 
 /// Splits `get_all` and `clear` without a key into a get or a delete of each key.
