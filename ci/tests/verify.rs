@@ -93,6 +93,26 @@ fn a_dequeue_of_unknown_outcome_may_take_as_many_elements_as_it_asked_for() {
 }
 
 #[test]
+fn a_request_with_several_replayed_retries_is_one_operation() {
+    let lost = r#""type":"info","value":1,"request_id":7"#;
+    let replayed = r#""type":"ok","value":1,"request_id":7,"replayed":true"#;
+    let then_read = |completion| {
+        verify_calls(&[
+            ("write", "2", r#""type":"ok","value":2,"request_id":6"#),
+            ("write", "1", lost),
+            ("write", "1", replayed),
+            ("write", "1", replayed),
+            ("read", "null", completion),
+        ])
+    };
+
+    let (code, output) = then_read(r#""type":"ok","value":1"#);
+    assert_eq!(code, 0, "{output}");
+    let (code, output) = then_read(r#""type":"ok","value":2"#);
+    assert_eq!(code, 1, "{output}");
+}
+
+#[test]
 fn a_history_that_lost_lines_proves_nothing() {
     let (_out, path) = runs();
     let verdict = Path::new(&path).join("latest/verdict.json");

@@ -242,8 +242,8 @@ pub(super) fn merge_retried_events(pairs: PairedRecords) -> Vec<OpRecord> {
     }
     let id = |record: &OpRecord| record.extras().request.clone();
     let mut left_out = vec![false; records.len()];
-    // By client and id, the position of the first request's completion.
-    let mut first_completions: HashMap<_, usize> = HashMap::new();
+    // By client and id, the position of the completion that is kept so far.
+    let mut kept_completions: HashMap<_, usize> = HashMap::new();
     for (completion, record) in records.iter().enumerate() {
         let Some(invocation) = pairs.begins[completion].filter(|_| record.part == End) else {
             continue;
@@ -252,13 +252,17 @@ pub(super) fn merge_retried_events(pairs: PairedRecords) -> Vec<OpRecord> {
             continue;
         };
         let id = (record.client, id);
-        match first_completions.get(&id) {
-            Some(&first) if is_replayed(record) => {
+        match kept_completions.get(&id) {
+            Some(&kept) if is_replayed(record) => {
                 left_out[invocation] = true;
-                let has_succeeded = records[first].kind == Some(Kind::Ok);
-                left_out[if has_succeeded { completion } else { first }] = true;
+                if records[kept].kind == Some(Kind::Ok) {
+                    left_out[completion] = true;
+                } else {
+                    left_out[kept] = true;
+                    kept_completions.insert(id, completion);
+                }
             }
-            _ => drop(first_completions.insert(id, completion)),
+            _ => drop(kept_completions.insert(id, completion)),
         }
     }
     remove_marked(&mut records, left_out);
