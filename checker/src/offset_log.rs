@@ -239,6 +239,8 @@ mod tests {
             "{skipped}"
         );
         assert!(check(&read(r#"send [["send","1",7]] ok 3"#)).is_err());
+        let with_offset = r#"poll [["poll","1",0]] ok [["poll","1",[[0,8]]]]"#;
+        assert!(check(&read(with_offset)).is_err());
         let both = r#"txn [["poll"],["poll"]] ok [["poll",{"1":[[1,9]]}],["poll",{"1":[[0,7]]}]]"#;
         assert!(after(both).starts_with("backwards: "));
     }

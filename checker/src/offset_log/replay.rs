@@ -168,7 +168,10 @@ impl<'a> Replay<'a> {
             };
             // A send has three parts: `["send", key, message]`. A request to poll is just
             // `["poll"]`.
-            if let Some([_, key, message]) = micro_op(request) {
+            if let Some([f, key, message]) = micro_op(request) {
+                if matches!(f, Value::Text(f) if f == POLL) {
+                    return Err(r#"a poll without a key or an offset, as in ["poll"]"#.to_owned());
+                }
                 let offset = answer.and_then(|answer| parse::micro_sent_offset(message, answer));
                 self.add_send(LogKey::new(Some(key)), message, offset, op);
             } else {
