@@ -277,14 +277,15 @@ fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
 /// decides:
 ///
 /// - Strict serializability is replaced by the promised level.
-/// - A bank gets snapshot isolation, whichever level is promised. Its checker has only two modes:
-///   strict serializability by default, and one that lets a read return an old snapshot. Any level
-///   selects the second, and `validate_level` accepts only this name for it.
+/// - A bank's checker has only two modes: strict serializability by default, and snapshot
+///   isolation, in which a read may return old balances. Every weaker promise selects the second.
 /// - Any other judge stays as it is, and the result is `None`.
 fn level_to_check(level: &str, usual: Judge) -> Option<String> {
+    let strict = Checker::Level(Level::StrictSerializable);
+    let promises_strict = lookup::level(level).is_ok_and(|promised| promised == strict);
     let level = match usual {
         Judge::History(Checker::Level(Level::StrictSerializable)) => level,
-        Judge::History(Checker::Bank { .. }) => Level::SnapshotIsolation.name(),
+        Judge::History(Checker::Bank { .. }) if !promises_strict => Level::SnapshotIsolation.name(),
         _ => return None,
     };
     Some(level.to_owned())
@@ -320,6 +321,16 @@ mod tests {
 
         let options = json!({ "system": folder.path(), "workload": workload, "spec": spec });
         resolved(options).ok().map(|plan| plan.checks)
+    }
+
+    #[test]
+    fn a_bank_may_show_old_balances_only_under_a_weaker_promise() {
+        let bank = tribunal_workload::named("bank").unwrap().judge;
+        assert_eq!(level_to_check("strict-serializable", bank), None);
+        assert_eq!(
+            level_to_check("serializable", bank).as_deref(),
+            Some("snapshot-isolation")
+        );
     }
 
     #[test]
