@@ -487,7 +487,15 @@ impl TrialCluster {
         let serving = async {
             order::start_again(&live, &on_wait).await?;
             obstacle.lock().node = None;
-            send_requests(&live.run, requests, crashed_index, &obstacle).await
+            let begins_with_write = true;
+            send_requests(
+                &live.run,
+                requests,
+                begins_with_write,
+                crashed_index,
+                &obstacle,
+            )
+            .await
         };
         let served = tokio::select! {
             served = timeout(limit, serving) => served,
@@ -552,10 +560,12 @@ fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> RestartFa
 /// a usable response is repeated at the next node, so the caller must set a time limit. `obstacle`
 /// always says what the function is waiting for.
 ///
-/// The first request is treated as the write of a start, for which any response is enough.
+/// If `begins_with_write`, the first request is the write of a start, for which any response is
+/// enough. All other requests are reads.
 async fn send_requests(
     run: &RunState,
     requests: Vec<Request>,
+    begins_with_write: bool,
     mut node_index: usize,
     obstacle: &Mutex<Obstacle>,
 ) -> anyhow::Result<()> {
@@ -572,7 +582,7 @@ async fn send_requests(
 
             // A write with an unknown outcome may still take effect, and a repeat could apply it
             // twice. So the loop goes on to the reads then.
-            let is_the_write = position == 0;
+            let is_the_write = begins_with_write && position == 0;
             let may_have_written = is_the_write && matches!(done, Completion::Info(_));
             let why = match RequestProgress::after(run, &request, done, is_the_write) {
                 RequestProgress::Done => break,

@@ -98,7 +98,14 @@ impl TrialCluster {
 
         // `send_requests` notes here why it is still waiting. Nothing reports that reason.
         let obstacle = Default::default();
-        let sending = send_requests(&self.running.live.run, reads, node, &obstacle);
+        let begins_with_write = false;
+        let sending = send_requests(
+            &self.running.live.run,
+            reads,
+            begins_with_write,
+            node,
+            &obstacle,
+        );
         match timeout(self.restart_limit(), sending).await {
             Ok(sent) => sent.map(|()| Some(self.events.try_iter().collect())),
             Err(_) => Ok(None),
