@@ -174,9 +174,12 @@ impl<'a> KeyJob<'a> {
 
         // Calls with the same arguments and response share a number, their *class*. Classes are
         // numbered from 0 as they first occur, so the involved calls have the first `class_count`.
-        // `look_closer` adds the values of those classes to the guesses.
+        // `make_thorough` adds the values of those classes to the guesses.
         let class_count = involved.map(|call| call.class as usize + 1).max();
-        self.key.object.steps.look_closer(class_count.unwrap_or(0))
+        self.key
+            .object
+            .steps
+            .make_thorough(class_count.unwrap_or(0))
     }
 
     /// Continues the check of the key for at most `moves` moves, and records the result. A

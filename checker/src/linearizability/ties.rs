@@ -27,28 +27,30 @@
 //!    can only show that the key is valid.
 //! 2. [`SessionSearch`] checks the proved order, and can show either verdict.
 //! 3. If that search is stuck at a call, `KeyChecker` checks the times together with the order of
-//!    only that call's session. Intervals can express that: the session's calls keep their guessed
-//!    positions, and every other call is widened to its whole ticks. That is weaker than the proved
-//!    order, so this can only show that the key is invalid.
+//!    only that call's session. That is weaker than the proved order, so it can only show that the
+//!    key is invalid. If it finds an order instead, that order may guide the search.
 //!
 //! Unlike an order of intervals, the proved order is not local: each key may have an order, while
 //! all keys together have none. [`joint`] decides that.
 //!
-//! A *position*, or `place`, is the index of an event in the guessed order.
+//! A *position* is the index of an event in the guessed order.
 
 pub(super) mod joint;
+mod one_session;
+mod ticks;
 
 use std::sync::Arc;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
-use super::Prepared;
+use self::ticks::Ticks;
+pub(crate) use self::ticks::TiedHistory;
 use super::calls::encode::KeyHistory;
 use super::calls::object::{Call, NEVER, Object};
 use super::counterexample::furthest::FurthestOrders;
 use super::engine_choice::KeyChecker;
 use super::engines::search::SearchStatus;
-use super::engines::sessions::{NONE, SessionCalls, SessionSearch};
+use super::engines::sessions::{SessionCalls, SessionSearch};
 use super::limiter::{Limiter, MayRun};
 
 /// The number of moves that each check makes before the next one has its turn.
@@ -57,20 +59,6 @@ const MOVES_IN_TURN: u64 = 1 << 12;
 /// The indices of the first and the third check in `TiedCheck::checker_bytes`.
 const GUESS: usize = 0;
 const ONE_SESSION: usize = 1;
-
-/// The number of moves without a longer order after which the search counts as stuck. If a key has
-/// more calls than this, their number is used instead. The third check has to go through all calls,
-/// and must not take most of the time.
-const MOVES_UNTIL_STUCK: u64 = 1 << 14;
-
-/// A history with its ticks.
-pub(crate) struct TiedHistory<'a> {
-    recording: &'a Prepared<'a>,
-    ticks: Arc<Ticks>,
-}
-
-/// The first and last position of each tick that has several events.
-struct Ticks(Vec<(u32, u32)>);
 
 /// The three checks of one key, which take turns.
 pub(crate) struct TiedCheck {
@@ -97,8 +85,9 @@ pub(crate) struct TiedCheck {
     checker_bytes: [usize; 2],
     /// The findings so far. `take_result` fills in their `order`.
     result: TiedResult,
-    /// The linearization that the first or the second check has found, as indices of calls.
-    order: Option<Vec<u32>>,
+    /// The linearization that the first or the second check has found, as indices of calls. Only
+    /// the method `order` verifies it.
+    unverified_order: Option<Vec<u32>>,
 }
 
 /// The findings of a check, apart from its verdict.
@@ -110,118 +99,9 @@ pub(crate) struct TiedResult {
     /// For a refuted key, the process whose own order probably shows the violation, and the longest
     /// partial order.
     pub(crate) refutation: Option<(u64, FurthestOrders)>,
-    /// For a valid key, the order of its calls.
+    /// For a valid key, a copy of the unverified order. It only guides the check of all keys
+    /// together.
     pub(crate) order: Vec<u32>,
-}
-
-impl<'a> TiedHistory<'a> {
-    pub(crate) fn of(recording: &'a Prepared<'a>) -> Self {
-        // Only the events of clients form ticks, so mark them first.
-        let ends = recording.pairs.iter().map(|it| (it.invoked, it.completed));
-        let count = ends.clone().map(|(begin, end)| end.unwrap_or(begin) + 1);
-        let mut is_of_client = vec![false; count.max().unwrap_or(0) as usize];
-        for place in ends.flat_map(|(begin, end)| std::iter::once(begin).chain(end)) {
-            is_of_client[place as usize] = true;
-        }
-
-        // The checker has added the first events, as writes of initial values. They have no times.
-        let places = (recording.added_events()..is_of_client.len() as u32)
-            .filter(|place| is_of_client[*place as usize]);
-        let ticks = Ticks::of(places.map(|place| (place, recording.time_at(place))));
-        TiedHistory {
-            recording,
-            ticks: Arc::new(ticks),
-        }
-    }
-}
-
-impl Ticks {
-    /// Finds the ticks. `events` has the position and the time of each event, in order.
-    fn of(events: impl Iterator<Item = (u32, u64)>) -> Ticks {
-        let mut ticks: Vec<(u32, u32)> = Vec::new();
-        let mut previous = None;
-        for (place, time) in events {
-            // Skip an event whose time differs from the previous event's.
-            let earlier = previous.replace((place, time));
-            let Some((before, _)) = earlier.filter(|&(_, earlier_time)| earlier_time == time)
-            else {
-                continue;
-            };
-            match ticks.last_mut() {
-                Some((_, last)) if *last == before => *last = place,
-                _ => ticks.push((before, place)),
-            }
-        }
-        Ticks(ticks)
-    }
-
-    /// Returns the first and last position of the tick that contains `place`.
-    fn around(&self, place: u32) -> (u32, u32) {
-        let tick = self
-            .0
-            .get(self.0.partition_point(|(_, last)| *last < place));
-        let tick = tick.filter(|(first, _)| *first <= place);
-        tick.copied().unwrap_or((place, place))
-    }
-
-    /// Extends a call to the edges of its ticks, so that it overlaps all other calls in them.
-    fn widen(&self, call: Call) -> Call {
-        Call {
-            invoked: self.around(call.invoked).0,
-            completed: self.around(call.completed).1,
-            ..call
-        }
-    }
-
-    /// Widens each call to its ticks, and links it to its predecessor in its session. `guessed` is
-    /// in order of invocation, and `processes` has the process of each call.
-    fn proved_calls(&self, guessed: &[Call], processes: &[u64]) -> SessionCalls {
-        let mut last_calls = FxHashMap::default();
-        let mut previous = Vec::with_capacity(guessed.len());
-        for ((number, call), process) in (0..).zip(guessed).zip(processes) {
-            previous.push(last_calls.get(process).copied().unwrap_or(NONE));
-            // A call with unknown outcome may take effect at any later time, so it precedes
-            // nothing.
-            if !call.is_unknown() {
-                last_calls.insert(*process, number);
-            }
-        }
-
-        let calls = guessed.iter().map(|call| self.widen(*call)).collect();
-        SessionCalls { calls, previous }
-    }
-
-    /// Estimates where each call ended, assuming that each process spread its calls evenly over
-    /// their tick. `SessionSearch` tries the calls with the earliest estimates first.
-    fn likely_positions(&self, proved: &SessionCalls) -> Vec<u32> {
-        let SessionCalls { calls, previous } = proved;
-        let in_same_tick = |call: usize| {
-            let before = calls.get(previous[call] as usize)?;
-            (before.completed == calls[call].completed).then_some(previous[call] as usize)
-        };
-
-        // For each call, find its rank among the calls of its process that end in its tick, and the
-        // count of those calls.
-        let mut rank_and_count = vec![(1, 1); calls.len()];
-        for call in 0..calls.len() {
-            if let Some(before) = in_same_tick(call) {
-                let (rank_before, _) = rank_and_count[before];
-                rank_and_count[call] = (rank_before + 1, rank_before + 1);
-            }
-        }
-        // Only the last call of a process in a tick has the right count, so copy it backwards.
-        for call in (0..calls.len()).rev() {
-            if let Some(before) = in_same_tick(call) {
-                rank_and_count[before].1 = rank_and_count[call].1;
-            }
-        }
-
-        let position = |(call, (rank, count)): (&Call, (u64, u64))| {
-            let (first, last) = self.around(call.completed);
-            first + (u64::from(last - first) * rank / (count + 1)) as u32
-        };
-        calls.iter().zip(rank_and_count).map(position).collect()
-    }
 }
 
 impl TiedCheck {
@@ -252,7 +132,7 @@ impl TiedCheck {
             moves_without_gain: 0,
             checker_bytes: [0; 2],
             result: TiedResult::default(),
-            order: None,
+            unverified_order: None,
         }
     }
 
@@ -291,16 +171,16 @@ impl TiedCheck {
     /// Takes the order that was found. As a safeguard, returns it only if it respects the sessions,
     /// and if replaying it on the object confirms it.
     pub(crate) fn order(&mut self) -> Option<Vec<u32>> {
-        self.order.take().filter(|order| {
+        self.unverified_order.take().filter(|order| {
             self.proved.keeps_sessions(order)
                 && self.object.is_valid_order(&self.proved.calls, order)
         })
     }
 
-    /// Takes the findings. The order in them is a copy, so that `Self::order` can still return it.
+    /// Takes the findings.
     pub(crate) fn take_result(&mut self) -> TiedResult {
         TiedResult {
-            order: self.order.clone().unwrap_or_default(),
+            order: self.unverified_order.clone().unwrap_or_default(),
             ..std::mem::take(&mut self.result)
         }
     }
@@ -316,7 +196,7 @@ impl TiedCheck {
             SearchStatus::Refuted => self.result.is_guess_right = Some(false),
             SearchStatus::Explained => {
                 self.result.is_guess_right = Some(true);
-                self.order = guess.order();
+                self.unverified_order = guess.order();
                 return true;
             }
         }
@@ -344,7 +224,7 @@ impl TiedCheck {
 
         match status {
             SearchStatus::Paused => self.search = Some(search),
-            SearchStatus::Explained => self.order = Some(search.order()),
+            SearchStatus::Explained => self.unverified_order = Some(search.order()),
             SearchStatus::Refuted => {
                 // The longest partial order, and the call that could not follow it (`blamed`).
                 let end = search.deepest;
@@ -357,65 +237,6 @@ impl TiedCheck {
             }
         }
         status
-    }
-
-    /// Gives the check of one session a turn. Returns whether it refuted the calls.
-    fn run_one_session(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> bool {
-        let next = self.one_session.take().or_else(|| self.choose_session());
-        let Some((process, mut checker)) = next else {
-            return false;
-        };
-
-        match self.run_key_checker(ONE_SESSION, &mut checker, turn, may_run) {
-            SearchStatus::Paused => self.one_session = Some((process, checker)),
-            SearchStatus::Explained => {
-                // This order ignores the other sessions, so it proves nothing. But it can guide the
-                // search. That helps if the search cannot look ahead to the states that later calls
-                // need, which it can do only for registers.
-                let is_blind = self.search.as_ref().is_some_and(|it| !it.looks_ahead());
-                if let Some(order) = checker.order().filter(|_| is_blind) {
-                    self.follow(&order);
-                }
-            }
-            SearchStatus::Refuted => {
-                let furthest = FurthestOrders::empty(checker.blamed_call());
-                self.result.refutation = Some((process, furthest));
-                return true;
-            }
-        }
-        false
-    }
-
-    /// If the search is stuck, starts a check for the session of the call that blocks it. Each
-    /// session is tried once.
-    fn choose_session(&mut self) -> Option<(u64, KeyChecker)> {
-        let is_stuck = self.moves_without_gain >= MOVES_UNTIL_STUCK.max(self.guessed.len() as u64);
-        let blamed = self.search.as_ref().filter(|_| is_stuck)?.deepest.blamed?;
-        let process = self.processes[blamed as usize];
-        if !self.tried_sessions.insert(process) {
-            return None;
-        }
-
-        // That session's calls keep their guessed positions. All other calls stay widened to their
-        // ticks.
-        let mut calls = self.proved.calls.clone();
-        for (number, call) in calls.iter_mut().enumerate() {
-            if self.processes[number] == process {
-                *call = self.guessed[number];
-            }
-        }
-        Some((process, KeyChecker::new(&self.object, calls, None)))
-    }
-
-    /// Restarts the search along an order that other sessions may contradict. That order reflects
-    /// later events, such as which element a queue will return first.
-    fn follow(&mut self, order: &[u32]) {
-        let mut ranks = vec![u32::MAX; self.guessed.len()];
-        for (rank, call) in (0..).zip(order) {
-            ranks[*call as usize] = rank;
-        }
-        self.search = Some(SessionSearch::new(&self.object, &self.proved, ranks));
-        self.moves_without_gain = 0;
     }
 
     /// Runs `checker` for a turn, and records its memory in `checker_bytes[which]`.

@@ -17,8 +17,9 @@
 //! that other updates returned, like the 3. If that refutes the key, a *thorough* search adds every
 //! value that had occurred by the point of the refutation.
 //!
-//! Calls with the same arguments and response form a *class*. The classes of a key are numbered as
-//! they first occur, so that point is given as a count of classes.
+//! This file chooses the seen values, and the module `gaps` makes up the unseen ones.
+
+mod gaps;
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
@@ -28,30 +29,23 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, Kind, Value};
 
+use self::gaps::{Gaps, gaps_by_form, is_numbered};
 use super::class_key::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
-use super::{numbered, numbers};
 
 /// The number of different responses that are sampled to learn which types an operation returns.
 const SAMPLES_MAX: usize = 64;
-
-/// The number of unseen values that are guessed above each known one. Each operation with unknown
-/// outcome may have used up one, so this many can come in a row. That is enough for a run, whose
-/// clients move on to a new key before one has more unknown outcomes.
-const GAP_WIDTH: i64 = 8;
-
-/// The distance of fresh numbers from real ones. A number counts as fresh if the text of the state
-/// does not contain its digits. A short number would often be found there by chance.
-const FAR: i64 = 1_000_000;
 
 /// The effort that the steps of a key spend on guesses, and on checking the model.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Scrutiny {
     /// Until a first refutation, the guesses leave out values that other updates have returned.
     Quick,
-    /// The guesses include every value in the first `classes` classes, which had begun by the point
-    /// of the refutation. The model must also give each reply twice, to show that it is
-    /// deterministic.
+    /// The guesses include every value of the calls that had begun by the point of the refutation.
+    /// The model must also give each reply twice, to show that it is deterministic.
+    ///
+    /// Calls with the same arguments and response form a *class*. Classes are numbered as they
+    /// first occur, so those calls have the first `classes` classes.
     Thorough { classes: usize },
 }
 
@@ -60,7 +54,8 @@ impl Scrutiny {
         self != Scrutiny::Quick
     }
 
-    /// Returns whether every value of the first `count` classes is guessed.
+    /// Returns whether every value of the first `count` classes is guessed. If so, a refutation
+    /// among those classes is final, and needs no further search.
     pub(super) fn covers(self, count: usize) -> bool {
         match self {
             Scrutiny::Quick => count == 0,
@@ -98,43 +93,13 @@ pub(super) struct Guesses {
     pub(super) gaps: Vec<Gaps>,
 }
 
-/// Unseen values of one form, next to the seen ones.
-pub(super) struct Gaps {
-    form: Form,
-    pub(super) ascending: Vec<Value>,
-}
-
-#[derive(Clone, Copy)]
-enum Form {
-    Number,
-    Text,
-    /// A string that ends with a number, such as `job-17` or `1700000000000-3`. A model may parse
-    /// it.
-    NumberedText,
-}
-
-impl Form {
-    /// Returns a value of this form far above `value`. Each `count` gives a different one.
-    fn far_above(self, value: &Value, count: i64) -> Option<Value> {
-        match (self, value) {
-            (Form::Number, number) => numbers::add(number, FAR + count),
-            (Form::Text, Value::Text(text)) => Some(Value::Text(format!("{text}~{count}~"))),
-            (Form::NumberedText, Value::Text(text)) => {
-                numbered::add(text, FAR + count).map(Value::Text)
-            }
-            _ => None,
-        }
-    }
-}
-
 impl Guesses {
     /// Returns, for each form, a value above all others that the state does not contain. The state
     /// is opaque to the checker, so this searches its JSON text.
     pub(super) fn fresh_values(&self, state: &ModelState) -> Vec<Value> {
         let mut values = Vec::new();
-        for Gaps { form, ascending } in &self.gaps {
-            let mut candidates =
-                (0..FAR).map_while(|count| form.far_above(ascending.last()?, count));
+        for gaps in &self.gaps {
+            let mut candidates = gaps.far_values();
             values.extend(candidates.find(|it| !state.text().contains(&it.to_text())));
         }
         values
@@ -205,8 +170,8 @@ impl KeyValues {
             };
             let new_atoms = atoms(answer).into_iter();
             from_server.extend(new_atoms.filter(|atom| !from_clients.contains(atom)));
-            // A call also has a class that does not complete, for prefixes of the history in which
-            // it is still open. Skip that one, so that a response is not collected twice.
+            // Each call that completes has a second class with the same response, for prefixes of
+            // the history in which it is still open. Collect the response only once.
             if class.completes && !model.operations()[class.call.operation].access.is_read() {
                 update_answers.push(Arc::clone(answer));
             }
@@ -249,16 +214,18 @@ impl KeyValues {
         let mut seen = self.seen_values(question, classes);
         seen.retain(|value| parts.allow_type_of(value));
 
-        // Some gaps coincide with real values: 4 is just above 3, and another call may have
-        // returned it. A quick search takes no value from the server as a gap. A thorough search
-        // must keep the 4 if it was returned only after the point of the refutation. It was still
-        // unused until then, and `seen` may lack it. So that search excludes only the values that
-        // it tries anyway.
+        // Some gaps coincide with real values:
+        //
+        //     create() -> 3,  create() -> ?,  the point of the refutation,  create() -> 4
+        //
+        // A quick search assumes that the lost id is not the 4, which the server returned later. A
+        // thorough search must try it, because the 4 was unused up to the refutation. So it drops
+        // only the gaps that it tries anyway, as seen values.
         let excluded = match question.scrutiny {
             Scrutiny::Quick => &self.from_server,
             Scrutiny::Thorough { .. } => &seen,
         };
-        let mut gaps = self.gaps_by_form(&parts, question.scrutiny);
+        let mut gaps = gaps_by_form(self, &parts, question.scrutiny);
         gaps.retain_mut(|Gaps { ascending, .. }| {
             ascending.retain(|value| !excluded.contains(value));
             ascending
@@ -297,74 +264,6 @@ impl KeyValues {
         }
         seen
     }
-
-    fn gaps_by_form(&self, parts: &PartSamples<'_>, scrutiny: Scrutiny) -> Vec<Gaps> {
-        let mut gaps = vec![Gaps {
-            form: Form::Number,
-            ascending: self.number_gaps(),
-        }];
-        if let Some(example) = parts.first_numbered() {
-            gaps.push(Gaps {
-                form: Form::NumberedText,
-                ascending: self.numbered_gaps(&example.to_text()),
-            });
-        }
-
-        // If all samples are numbered, other strings are unlikely, but a refutation must rule them
-        // out too.
-        if !parts.are_all_numbered() || scrutiny.is_thorough() {
-            gaps.push(Gaps {
-                form: Form::Text,
-                ascending: self.text_gaps(),
-            });
-        }
-        gaps
-    }
-
-    /// Returns 0, and the numbers just above 0 or just above a number in the history.
-    fn number_gaps(&self) -> Vec<Value> {
-        let has_fractions = self.all.iter().any(numbers::is_fraction);
-        let mut gaps = vec![Value::Int(0)];
-        for value in self.all.iter().chain([&Value::Int(0)]) {
-            gaps.extend((1..=GAP_WIDTH).filter_map(|step| numbers::add(value, step)));
-            if has_fractions {
-                gaps.extend(numbers::fractions_above(value).take(GAP_WIDTH as usize));
-            }
-        }
-
-        gaps.sort_by(numbers::compare);
-        gaps.dedup();
-        gaps
-    }
-
-    /// Returns the strings with the form of `example` that come just after the smallest such
-    /// string, or after one that the server returned.
-    fn numbered_gaps(&self, example: &str) -> Vec<Value> {
-        let smallest = numbered::smallest_like(example);
-        let mut gaps = Vec::new();
-        let returned = self.from_server.iter().map(Value::to_text);
-        for text in returned.chain([smallest.clone()]) {
-            if numbered::have_same_form(&text, &smallest) {
-                gaps.extend((1..=GAP_WIDTH).filter_map(|step| numbered::add(&text, step)));
-            }
-        }
-
-        gaps.sort_by_cached_key(|text| numbered::numbers(text));
-        gaps.dedup();
-        gaps.into_iter().map(Value::Text).collect()
-    }
-
-    /// Returns the strings that come just after the empty one, or after one that the server
-    /// returned.
-    fn text_gaps(&self) -> Vec<Value> {
-        let mut gaps = BTreeSet::new();
-        for value in self.from_server.iter().chain([&Value::from("")]) {
-            if let Some(text) = as_text(value) {
-                gaps.extend((1..=GAP_WIDTH).map(|step| Value::Text(format!("{text} {step}"))));
-            }
-        }
-        gaps.into_iter().collect()
-    }
 }
 
 /// Returns the type of a value. All numbers count as one type, including the *wide* ones: fractions
@@ -373,18 +272,6 @@ fn type_of(value: &Value) -> Discriminant<Value> {
     match value.as_wide_number() {
         Some(_) => discriminant(&Value::Int(0)),
         None => discriminant(value),
-    }
-}
-
-fn is_numbered(value: &Value) -> bool {
-    as_text(value).is_some_and(numbered::is_numbered)
-}
-
-/// Returns the text of a real string, and `None` for a wide number.
-fn as_text(value: &Value) -> Option<&str> {
-    match value {
-        Value::Text(text) if value.as_wide_number().is_none() => Some(text),
-        _ => None,
     }
 }
 

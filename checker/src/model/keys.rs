@@ -2,29 +2,28 @@
 //!
 //! `split_keys` splits the history into its keys. On each key, a `ModelDecoder` sorts the calls
 //! into numbered *classes*: calls with the same operation, argument and response. The search for an
-//! order sees only these numbers, and asks the model about them through `KeySteps`.
+//! order sees only these numbers, and asks the model about them through `KeySteps`. This file
+//! gathers the facts about the whole history that the keys need first.
 //!
 //! A model may let some reads lag. A *stale* read may return an earlier state, and an *eventual*
 //! read anything. But the history marks a read as *final* if it came after the system had settled,
 //! and such a read must normally be current.
 
+mod decoder;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustc_hash::FxHashMap;
-use tribunal_histories::{History, HistoryError, Kind, Pair, Process, Value};
+use tribunal_histories::{History, HistoryError, Kind, Pair, Process};
 
-use super::class_key::{Answer, ClassKey as ClassSignature};
+use self::decoder::ModelDecoder;
 use super::guesses::AnswerSamples;
-use super::memo::ModelCall;
-use super::steps::{CheckContext, KeySteps};
+use super::steps::{CheckContext, CheckMode};
 use super::{ModelSpec, OWN_WORKLOAD};
 use crate::Limits;
-use crate::linearizability::calls::decoder::{Decoded, OpClass, OpDecoder, RawAnswer};
+use crate::linearizability::calls::decoder::OpDecoder;
 use crate::linearizability::calls::encode::{KeyHistory, KeyReader, collect_keys};
-use crate::linearizability::calls::object::{CallClass, Object};
-use crate::specification::{Effect, RawCall};
 
 /// The time by which one step of the search for an order may overrun the time limit before the
 /// model is no longer called. The search normally checks its limit only between its steps.
@@ -59,9 +58,12 @@ pub(crate) fn split_keys(
         .and_then(|time| time.checked_add(DEADLINE_GRACE));
     let context = Arc::new(CheckContext {
         model,
-        // A model may ask for a part of a response, such as an id that the server chose. If that
-        // response was lost, the checker must guess, and samples of other responses show the types.
-        samples: Some(AnswerSamples::collect(history, model)),
+        // A model computes responses, but cannot predict an id that the server chose. So it may ask
+        // for that part of the recorded response. If the response was lost, the checker guesses a
+        // value like those in the samples.
+        mode: CheckMode::Recorded {
+            samples: AnswerSamples::collect(history, model),
+        },
         echoing: echoing_operations(history, pairs, model),
         deadline: time.and_then(|time| Instant::now().checked_add(time)),
     });
@@ -82,7 +84,9 @@ pub(crate) fn split_keys(
 pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
     ModelDecoder::boxed(Arc::new(CheckContext {
         model,
-        samples: None,
+        mode: CheckMode::Live,
+        // Only a whole history shows which operations echo their arguments. So a live check
+        // compares every response, which is right for a user-defined workload.
         echoing: BTreeSet::new(),
         deadline: None,
     }))
@@ -135,103 +139,4 @@ fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
         }
     }
     last.into_values().collect()
-}
-
-/// Sorts the operations on one key into classes, which have the same call and response.
-struct ModelDecoder {
-    context: Arc<CheckContext>,
-    /// The call and the response of each class.
-    signatures: Vec<ClassSignature>,
-    /// The facts that the search needs about each class.
-    classes: Vec<CallClass>,
-    /// The number of each class, which is its index in both lists.
-    numbers: FxHashMap<ClassSignature, u32>,
-}
-
-impl ModelDecoder {
-    fn boxed(context: Arc<CheckContext>) -> Box<dyn OpDecoder> {
-        Box::new(ModelDecoder {
-            context,
-            signatures: Vec::new(),
-            classes: Vec::new(),
-            numbers: FxHashMap::default(),
-        })
-    }
-
-    /// Returns the number of a class, and adds the class if it is new.
-    fn intern(&mut self, signature: ClassSignature) -> u32 {
-        if let Some(&class) = self.numbers.get(&signature) {
-            return class;
-        }
-
-        // To find the first violation, the checker also checks prefixes of the history. A call that
-        // completes later is still open in such a prefix, so it needs a second class, `unknown`,
-        // for which the model may give any response.
-        //
-        // That class still keeps the recorded response. If the model asks for a part of it, the
-        // real value saves guessing.
-        let unknown = if signature.completes {
-            self.intern(ClassSignature {
-                completes: false,
-                ..signature.clone()
-            })
-        } else {
-            // The call is open in every prefix, so this is the number of its own class.
-            self.classes.len() as u32
-        };
-
-        let operation = &self.context.model.operations()[signature.call.operation];
-        // The search learns only whether the call is read-only, and not which states it needs.
-        let effect = if operation.access.is_read() {
-            Effect::Observe(None)
-        } else {
-            Effect::Other
-        };
-        let class = self.classes.len() as u32;
-        self.classes.push(CallClass {
-            effect,
-            is_known: signature.completes,
-            unknown,
-        });
-        self.signatures.push(signature.clone());
-        self.numbers.insert(signature, class);
-        class
-    }
-}
-
-impl OpDecoder for ModelDecoder {
-    fn classify(&mut self, raw: RawCall<'_>, answer: RawAnswer<'_>) -> Decoded<OpClass> {
-        let operation = self.context.model.position(raw.f);
-        let operation = operation.expect("the name is one of the specification");
-        let answer = match answer {
-            RawAnswer::Ok(_) if self.context.echoing.contains(&operation) => Answer::Echo,
-            RawAnswer::Ok(value) => Answer::Known(Arc::new(Value::clone(value))),
-            // The checker drops a failed call. It uses this class only in prefixes that end before
-            // the failure, where the outcome is still unknown.
-            RawAnswer::Failed | RawAnswer::Unknown => Answer::Unknown,
-        };
-
-        let completes = answer != Answer::Unknown;
-        let argument = raw.argument.clone();
-        let class = self.intern(ClassSignature {
-            call: Arc::new(ModelCall {
-                operation,
-                argument,
-            }),
-            answer,
-            completes,
-        });
-        if completes {
-            return Ok(OpClass::Answered(class));
-        }
-        Ok(OpClass::Unanswered(class))
-    }
-
-    fn finish(self: Box<Self>) -> Arc<Object> {
-        Arc::new(Object {
-            initial: KeySteps::INITIAL,
-            classes: self.classes,
-            steps: Box::new(KeySteps::new(self.context, self.signatures)),
-        })
-    }
 }

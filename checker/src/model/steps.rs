@@ -4,7 +4,8 @@
 //! A model may allow several states after a call. So a state of the search, a `StateId`, is the
 //! number of a *set* of the model's states (`ModelState`). A step takes a set and a *class*: a call
 //! together with its recorded response. It leads to the set of states that can follow. The search
-//! may then split that set, and try each of its states (`choices`).
+//! may then split that set, and try each of its states (`choices`), so that the model is only asked
+//! about the states that the search really follows.
 //!
 //! Sometimes the next set cannot be computed, for example because the model has failed. The step
 //! then leads to [`KeySteps::ANY`], in which every call is possible. That only allows more orders.
@@ -20,17 +21,17 @@
 //! take() -> 1      {[]}          only [1] gives this answer; no state gives the answer 3
 //! ```
 //!
-//! A model cannot predict a value that the server chooses, such as an id, so it may ask for that
-//! part of the response. If the response was lost, the step tries several *guesses* for it. At
-//! first these are only the likely values. After a refutation, the search is repeated with more
-//! (`look_closer`).
+//! Steps are *quick* at first. After a refutation, the search is repeated with *thorough* steps,
+//! which cost more but rule out a false alarm.
 //!
 //! | module | content |
 //! |---|---|
 //! | `table` | the numbers of the sets, and the steps between them |
 //! | `outcomes` | one call in one state, with the parts of the answer that the model asks for |
 //! | `replay` | a whole order of calls |
+//! | `explain` | the sentence about a call that no order gets past |
 
+mod explain;
 mod outcomes;
 mod replay;
 mod table;
@@ -45,12 +46,12 @@ use tribunal_histories::Value;
 
 use self::table::{PossibleStates, StateTable};
 use super::class_key::ClassKey;
-use super::describe::{self, Refusal, TurningPoint};
+use super::describe;
 use super::guesses::{AnswerSamples, KeyValues, Scrutiny};
 use super::memo::ModelFailed;
 use super::{ModelSpec, ModelState};
 use crate::interrupt;
-use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
+use crate::linearizability::calls::object::{DeadEnd, DynSteps, Shrinking, StateId, UserModel};
 use crate::linearizability::limiter::HeapSize;
 
 /// The maximum size of a set of possible states. With more, one move takes seconds, because the
@@ -60,10 +61,7 @@ const POSSIBLE_MAX: usize = 2_000;
 /// The data that the keys of one check share.
 pub(super) struct CheckContext {
     pub(super) model: &'static ModelSpec,
-    /// Sample responses, which show what to guess if the model asks for a response that was lost.
-    /// `None` in a live check, which runs while the history is recorded. Such a check cannot guess,
-    /// because the values may not have been seen yet.
-    pub(super) samples: Option<AnswerSamples>,
+    pub(super) mode: CheckMode,
     /// The indices of the model's operations whose completions only repeat the argument, as
     /// Jepsen's writes do. Such a completion only acknowledges the call, and is not compared with
     /// the model's response.
@@ -71,9 +69,20 @@ pub(super) struct CheckContext {
     pub(super) deadline: Option<Instant>,
 }
 
+/// A model cannot predict a value that the server chooses, such as an id, so it may ask for that
+/// part of the response. If the response was lost, a step tries several *guesses* for the part.
+pub(super) enum CheckMode {
+    /// The check has the whole history, and can guess. The samples show the type of the part. If
+    /// other calls of `create()` returned numbers, then the guesses are numbers.
+    Recorded { samples: AnswerSamples },
+    /// The check runs while the history is recorded. It cannot guess, because the right value may
+    /// not have been seen yet.
+    Live,
+}
+
 impl CheckContext {
     fn is_live(&self) -> bool {
-        self.samples.is_none()
+        matches!(self.mode, CheckMode::Live)
     }
 
     fn is_out_of_time(&self) -> bool {
@@ -101,12 +110,14 @@ impl From<ModelFailed> for Doubt {
 /// The steps of a model on one key. Each is computed when a search first takes it.
 pub(super) struct KeySteps {
     context: Arc<CheckContext>,
-    /// The classes of the key's history. A search refers to them by index.
+    /// The classes of the key's history, in order of their first invocation. A search refers to
+    /// them by index.
     classes: Vec<ClassKey>,
-    /// The values in the key's history, collected at the first guess. Most keys never need them.
+    /// The values in the key's history, from which guesses are drawn. They are collected at the
+    /// first guess, because most keys never need them.
     values: OnceLock<KeyValues>,
-    /// Quick at first, and thorough after a refutation. Thorough steps try more guesses. They also
-    /// ask the model everything twice, so that no refutation rests on a random reply.
+    /// Quick or thorough. Thorough steps try more guesses. They also ask the model everything
+    /// twice, so that no refutation rests on a random reply.
     scrutiny: Mutex<Scrutiny>,
     /// The sets by their numbers, and the steps that have been computed.
     table: Mutex<StateTable>,
@@ -240,7 +251,11 @@ impl DynSteps for KeySteps {
         *self.table.lock() = StateTable::default();
         self.bytes.store(0, Relaxed);
     }
+}
 
+impl Shrinking for KeySteps {}
+
+impl UserModel for KeySteps {
     fn is_model(&self) -> bool {
         true
     }
@@ -262,12 +277,10 @@ impl DynSteps for KeySteps {
         states.iter().map(single).collect()
     }
 
-    /// Switches to thorough guesses after a refutation, which may only be due to a missing guess.
-    /// Returns true if that is a change, so that the refuted search must start again.
-    ///
-    /// The first `begun_classes` classes had begun where the search failed. The thorough guesses
-    /// include every value in them.
-    fn look_closer(&self, begun_classes: usize) -> bool {
+    /// Switches to thorough steps, which guess every value in the first `begun_classes` classes.
+    /// These classes belong to the calls that had begun where the search failed. Returns true if
+    /// that is a change. The caller then discards the earlier steps with `clear_cache`.
+    fn make_thorough(&self, begun_classes: usize) -> bool {
         let mut scrutiny = self.scrutiny.lock();
         if scrutiny.covers(begun_classes) {
             return false;
@@ -282,43 +295,7 @@ impl DynSteps for KeySteps {
         self.doubt.lock().map(describe::doubt_text)
     }
 
-    /// Returns the report's sentence about a *dead end*: the call that no order gets past. The
-    /// sentence lists the responses that the model would have given, in the states that the longest
-    /// partial orders reach.
     fn explain(&self, dead_end: &DeadEnd<'_>) -> Option<String> {
-        let class = &self.classes[dead_end.class as usize];
-        let mut possible: Vec<Arc<ModelState>> = Vec::new();
-        for state in dead_end.states {
-            possible.extend(self.states(*state).iter().cloned());
-        }
-
-        let mut expected = Vec::new();
-        for state in &possible {
-            let outcomes = self.outcomes(state, class).ok()?;
-            expected.extend(outcomes.into_iter().map(|outcome| outcome.answer));
-        }
-
-        // The turning point is the earlier call after which the recorded response became
-        // impossible.
-        let turning_point = self.turning_point(dead_end).map(|position| {
-            let class = dead_end.order[position];
-            TurningPoint {
-                number: position + 1,
-                class: &self.classes[class as usize],
-            }
-        });
-        let refusal = Refusal {
-            operations: self.context.model.operations(),
-            class,
-            expected,
-            states: &possible,
-            // `is_stale` and `waited` add to the sentence that the call was a read that was allowed
-            // to be stale, or that it had time to catch up.
-            is_stale: dead_end.is_stale,
-            key: dead_end.key,
-            waited: dead_end.waited,
-            turning_point,
-        };
-        Some(refusal.to_string())
+        self.refusal_text(dead_end)
     }
 }

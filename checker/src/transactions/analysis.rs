@@ -12,29 +12,28 @@
 //! 2. Cycles. An *outline* is a cheap form of the dependency graph, which shows whether a forbidden
 //!    cycle may exist. Only then is the full graph built.
 //! 3. The rules of some levels that the graph does not express.
-//! 4. If the order of some versions is unknown, a search for one (`search_order`).
+//! 4. If the order of some versions is unknown, a search for one (the module `search`).
 //!
-//! Steps 2 to 4 are in `check_dependencies`. Two callers add step 1: `check_level` builds a report
-//! with a witness, and `holds` only decides, for the list of all levels.
-//!
-//! Two reads of a list may fit no single order of its appends, as `[1, 2]` and `[2, 1]` do. The
-//! versions then have the flag `is_broken`, and there is no graph, so only step 1 can decide.
+//! Steps 2 to 4 are in `check_dependencies`. Two callers add step 1. `holds` only decides, for the
+//! list of all levels. The module `report` also builds a witness.
+
+mod report;
+mod search;
 
 use std::cell::OnceCell;
 
-use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
+use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, Nil};
 
-use super::anomaly::{Anomaly, Evidence};
-use super::brute_force::SmallHistory;
+use self::report::base_report;
+use super::anomaly::Evidence;
 use super::cycles::{self, CycleResult, RO};
 use super::graph::{BareGraph, EdgeSink, RW, TxnGraph};
 use super::level::Guarantee::*;
-use super::level::{ExtraOrder, Level, Levels};
-use super::order::{self, OrderResult};
+use super::level::{ExtraOrder, Guarantee, Level, Levels};
 use super::versions::VersionIndex;
 use super::visible::Scope;
-use super::{Options, Report, Witness, WitnessTxn, explain, lost_update, visible};
+use super::{Options, Report, explain, lost_update, visible};
 use crate::linearizability::budget::Budget;
 use crate::{Limit, Limits, Verdict};
 
@@ -74,9 +73,27 @@ impl DuplicateAppend {
 pub(super) enum LevelResult {
     Holds,
     Broken(Evidence),
-    /// The level is undecided. Holds the limit that ended the search, if any. There is none if, for
-    /// example, no search was asked for, there is no graph, or the solver lacks this level.
+    /// Two reads of a list fit no single order of its appends, as `[1, 2]` and `[2, 1]` do. So
+    /// there is no dependency graph.
+    NoGraph,
+    /// Only a search could decide the level, and the caller has asked for none.
+    NotSearched,
+    /// The check stopped at this limit. With `None`, no available method can decide the level.
     Open(Option<Limit>),
+}
+
+impl LevelResult {
+    /// A violation with empty evidence, for a caller that needs only the verdict.
+    fn broken_without_evidence() -> Self {
+        LevelResult::Broken(Evidence::without_order(Vec::new()))
+    }
+}
+
+/// Returns each guarantee once, from serializability down to read uncommitted. `Level::ALL` has
+/// three variants of each in a row.
+fn guarantees_downwards() -> impl Iterator<Item = Guarantee> {
+    let levels = Level::ALL.into_iter().rev().step_by(3);
+    levels.map(|level| level.guarantee)
 }
 
 impl<'a> Analysis<'a> {
@@ -111,10 +128,8 @@ impl<'a> Analysis<'a> {
             self.cyclic_part(ExtraOrder::Time);
         }
 
-        // `Level::ALL` has three variants of each guarantee in a row, so every third entry visits
-        // each guarantee once, from the last to the first.
-        let guarantees = Level::ALL.into_iter().rev().step_by(3);
-        for Level { guarantee, .. } in guarantees {
+        // A strong guarantee that holds settles all that it implies.
+        for guarantee in guarantees_downwards() {
             // Check the weakest and the strongest variant first. If the weakest is violated, or the
             // strongest holds, the one in between needs no check.
             for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
@@ -203,48 +218,7 @@ impl<'a> Analysis<'a> {
         match self.check_dependencies(level, Some(budget), needs_evidence) {
             LevelResult::Holds => Some(true),
             LevelResult::Broken(..) => Some(false),
-            LevelResult::Open(_) => None,
-        }
-    }
-
-    /// Checks one level and builds its report. Searches for a version order only with a `budget`.
-    pub(super) fn check_level(&self, level: Level, budget: Option<&Budget<'_>>) -> Report {
-        let VersionIndex { all, findings, .. } = &self.versions;
-        let finding = findings.forbidden_at(level.guarantee);
-        // An anomaly settles the verdict, so a search would add nothing.
-        let budget = if finding.is_some() { None } else { budget };
-        let needs_evidence = true;
-        let found = self.check_dependencies(level, budget, needs_evidence);
-
-        let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|it| it.anomaly).collect();
-        let mut unordered_keys = self.versions.unordered_keys(level);
-        let verdict = match (finding, found) {
-            (finding, LevelResult::Broken(cycle)) => {
-                anomalies.push(cycle.anomaly);
-                anomalies.sort_unstable();
-                // An anomaly that is not a cycle makes the simpler witness.
-                Verdict::Invalid(witness(all, finding.unwrap_or(&cycle)))
-            }
-            (Some(finding), _) => Verdict::Invalid(witness(all, finding)),
-            (None, LevelResult::Holds) => {
-                unordered_keys = 0;
-                Verdict::Valid
-            }
-            (None, LevelResult::Open(Some(limit))) => Verdict::Unknown(limit),
-            // No search was requested, and no anomaly is visible. That counts as valid, and
-            // `unordered_keys` tells the caller what was left unchecked.
-            (None, LevelResult::Open(None)) if budget.is_none() => Verdict::Valid,
-            (None, LevelResult::Open(None)) => Verdict::unknown(if self.versions.is_broken {
-                "reads contradict each other, so the order of the writes is unknown"
-            } else {
-                "the order of the writes is unknown, and no search can decide this level"
-            }),
-        };
-
-        Report {
-            anomalies,
-            unordered_keys,
-            ..base_report(all, verdict)
+            LevelResult::NoGraph | LevelResult::NotSearched | LevelResult::Open(_) => None,
         }
     }
 
@@ -257,9 +231,8 @@ impl<'a> Analysis<'a> {
         needs_evidence: bool,
     ) -> LevelResult {
         let versions = &self.versions;
-        // Reads contradict each other, so there is no version order to build a graph from.
         if versions.is_broken {
-            return LevelResult::Open(None);
+            return LevelResult::NoGraph;
         }
 
         // The full graph is built only if its cheap outline may have a forbidden cycle.
@@ -268,7 +241,7 @@ impl<'a> Analysis<'a> {
             // For these guarantees, the kinds of the edges in the outline already decide whether a
             // cycle is forbidden. The caller needs no witness, so skip the full graph.
             if !needs_evidence && cycles::is_decided_by_kinds(level.guarantee) {
-                return LevelResult::Broken(Evidence::without_order(Vec::new()));
+                return LevelResult::broken_without_evidence();
             }
             let mut graph = self.cyclic_part(level.keeps_to).graph.clone();
             self.mark_read_only(level, &mut graph);
@@ -276,7 +249,8 @@ impl<'a> Analysis<'a> {
                 CycleResult::Cycle(cycle) => {
                     return LevelResult::Broken(explain::evidence(versions.all, &graph, &cycle));
                 }
-                // The search for a cycle reached its limit of edges, so there may still be one.
+                // The search reached its limit, so there may still be a cycle. This happens only
+                // from parallel snapshot isolation up, and so for no level in the `match` below.
                 CycleResult::Ended => is_undecided = true,
                 CycleResult::None => {}
             }
@@ -285,7 +259,8 @@ impl<'a> Analysis<'a> {
         // Some levels have rules that the graph does not express.
         match level.guarantee {
             // Without a forbidden cycle, any topological order satisfies these levels. That
-            // requires each read to identify its write, which a repeated value prevents.
+            // requires each read to identify its write. A read of a repeated value is *ambiguous*,
+            // and does not.
             ReadUncommitted | ReadCommitted if !versions.is_ambiguous() => {
                 return LevelResult::Holds;
             }
@@ -308,83 +283,6 @@ impl<'a> Analysis<'a> {
         self.search_order(level, budget)
     }
 
-    /// Searches for an order of the versions whose order is unknown. There are three attempts:
-    ///
-    /// 1. Guess that the versions follow real time, and look for a forbidden cycle.
-    /// 2. For a few transactions, at a level that the solver does not support, try all orders.
-    /// 3. Run the solver, `order::find`. If it does not support the level, it searches for a
-    ///    stronger one. An order then still proves this level, but a refutation proves nothing.
-    fn search_order(&self, level: Level, budget: Option<&Budget<'_>>) -> LevelResult {
-        let versions = &self.versions;
-        let at = |guarantee| Level { guarantee, ..level };
-        let (level_for_guess, level_for_solver) = match level.guarantee {
-            Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
-            UpdateSerializable => (level, at(Serializable)),
-            // The solver cannot search for the remaining levels, so try to prove a stronger one.
-            // Parallel snapshot isolation is the strongest of them, so a guess that satisfies it
-            // proves them all. The solver must go further, to snapshot isolation.
-            _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
-        };
-        if self.has_no_forbidden_finding(level_for_guess)
-            && self.holds_in_time_order(level_for_guess)
-        {
-            return LevelResult::Holds;
-        }
-
-        let Some(budget) = budget else {
-            return LevelResult::Open(None);
-        };
-        // Brute force can decide the level itself, but only for a few transactions.
-        if level_for_solver != level
-            && let Some(small) = SmallHistory::new(versions, level)
-        {
-            let may_run = &mut || budget.may_run();
-            return match small.holds(may_run) {
-                Some(true) => LevelResult::Holds,
-                Some(false) => LevelResult::Broken(Evidence::without_order(small.blamed(may_run))),
-                None => LevelResult::Open(Some(Limit::from_budget(budget, REASON_WITHOUT_LIMIT))),
-            };
-        }
-
-        // The stronger level may be violated already. That says nothing about this level.
-        let is_refuted = || {
-            !self.has_no_forbidden_finding(level_for_solver)
-                || self.may_have_cycle(level_for_solver)
-        };
-        if level_for_solver != level && is_refuted() {
-            return LevelResult::Open(None);
-        }
-        match order::find(versions, level_for_solver, budget) {
-            OrderResult::Order(_) => LevelResult::Holds,
-            OrderResult::None(evidence) if level_for_solver == level => {
-                LevelResult::Broken(evidence)
-            }
-            OrderResult::None(..) => LevelResult::Open(None),
-            OrderResult::Unknown => {
-                LevelResult::Open(Some(Limit::from_budget(budget, REASON_WITHOUT_LIMIT)))
-            }
-        }
-    }
-
-    /// Returns true if a level holds when versions of unknown order follow real time.
-    fn holds_in_time_order(&self, level: Level) -> bool {
-        let versions = &self.versions;
-        if versions.is_ambiguous() {
-            return false;
-        }
-        let count = versions.all.txns.len();
-        let guess = |sink: &mut EdgeSink| versions.relate_guessed(level, sink);
-        if !cycles::may_exist(&EdgeSink::outline(count, &guess), level) {
-            return true;
-        }
-        if cycles::is_decided_by_kinds(level.guarantee) {
-            return false;
-        }
-        let mut graph = EdgeSink::graph(count, &guess);
-        self.mark_read_only(level, &mut graph);
-        matches!(cycles::find(&graph, level), CycleResult::None)
-    }
-
     /// Marks the read-write edges of read-only transactions, if the level treats them differently.
     fn mark_read_only(&self, level: Level, graph: &mut TxnGraph) {
         if level.guarantee != UpdateSerializable {
@@ -399,13 +297,6 @@ impl<'a> Analysis<'a> {
         }
     }
 }
-
-/// The fallback for `Limit::from_budget`, which normally names the limit that was reached. This is
-/// the reason if a search ended without an answer, although it reached none.
-const REASON_WITHOUT_LIMIT: &str = "the checker found an order that turned out to be wrong";
-
-/// The maximum number of transactions that a witness shows in full.
-const TRANSACTIONS_MAX: usize = 100;
 
 /// Checks transactions. Also returns their analysis for other levels, unless it exceeded a limit.
 pub(crate) fn analyze<'a>(
@@ -427,40 +318,4 @@ pub(crate) fn analyze<'a>(
         base_report(all, Verdict::Unknown(Limit::reached(budget))),
         None,
     ))
-}
-
-/// Converts evidence into a witness for the report.
-fn witness(all: &Transactions, evidence: &Evidence) -> Witness {
-    let txns = &evidence.transactions;
-    let shown = txns.iter().take(TRANSACTIONS_MAX);
-    Witness {
-        anomaly: evidence.anomaly,
-        why: evidence.why.clone(),
-        links: evidence.links.clone(),
-        operations: txns
-            .iter()
-            .map(|&txn| all.txns[txn as usize].invoked)
-            .collect(),
-        transactions: shown.map(|&txn| WitnessTxn::new(all, txn)).collect(),
-    }
-}
-
-/// Returns a report with the counts of the history, and no anomalies.
-fn base_report(all: &Transactions, verdict: Verdict<Witness>) -> Report {
-    let is_read = |place: &u32| match all.does(*place) {
-        MicroEffect::Reads(ReadResult::Unknown) | MicroEffect::Writes(_) => false,
-        MicroEffect::Reads(ReadResult::Nothing) => all.nil == Nil::Initial,
-        MicroEffect::Reads(_) => true,
-    };
-    let fates = all.txns.iter().map(|txn| txn.fate);
-    let committed = fates.filter(|&fate| fate == TxnOutcome::Committed);
-    Report {
-        verdict,
-        anomalies: Vec::new(),
-        operations: all.txns.len(),
-        completed_ok: committed.count(),
-        reads: (0..all.micros.len() as u32).filter(is_read).count(),
-        keys: all.keys.len(),
-        unordered_keys: 0,
-    }
 }

@@ -9,48 +9,30 @@
 //! (one `rw` edge), G-nonadjacent and G2-item (several). To find a cycle, take one *closing* edge
 //! of the kind that defines it, and search for a path *back* from its target to its source.
 //!
-//! For most kinds, strongly connected components show in linear time whether such a cycle exists.
-//! A component does not show how many `rw` edges its cycles have, so G-single needs a search
-//! from each `rw` edge. By then, the other edges are known to have no cycle, so they have a
-//! topological order. A path back stays between the two ends of its closing edge in that order. The
-//! order is close to real time, so few transactions lie between them.
-//!
 //! The searches have a limit. When they reach it, the shortest cycle so far is the witness, and a
 //! cycle with several read-write edges may be reported though there is one with a single one. The
 //! cycle itself is always real.
 //!
-//! The kinds of edges are bits in an `EdgeMask`. In addition to `WW`, `WR` and `RW`, there are:
-//!
-//! - `SO` and `RT`, for session order and real time.
-//! - `UW`, a write-write edge that holds only if updates cannot be lost. It assumes that a
-//!   transaction which read a version and wrote the key wrote the very next version.
-//! - `ON` ("onward"), which leaves a *junction*. That is a vertex that only saves edges: if 100
-//!   readers missed 100 appends, each reader has an `RW` edge to a junction, which has an `ON` edge
-//!   to each writer. So `RW` followed by `ON` counts as one `RW` edge.
-//!
-//! A *walk* is a path that may repeat vertices. A `WalkRule` is a small automaton that says which
-//! edge may come next. An *outline* (`BareGraph`) is the graph with only the targets and kinds of
-//! its edges.
+//! | module | content |
+//! |---|---|
+//! | `rules` | the edges and the cycles that count under each guarantee |
+//! | `bfs` | the search for a short path back |
 
-use std::collections::VecDeque;
+mod bfs;
+mod rules;
 
+use self::bfs::CycleSearch;
+pub(super) use self::bfs::{shortest, shortest_through};
+use self::rules::{ANY_RW, dependencies, walk_rule};
+pub(super) use self::rules::{RO, extra_edges, is_decided_by_kinds};
 use super::anomaly::{Anomaly, CycleKind};
 use super::graph::{
-    BareGraph, Edge, EdgeMask, ON, RT, RW, SO, SccMap, TxnGraph, UW, WR, WW, WalkRule, find_sccs,
-    positions, stable_order,
+    BareGraph, EdgeMask, ON, RT, RW, SO, SccMap, TxnGraph, UW, WR, WW, find_sccs, positions,
+    stable_order,
 };
 use super::level::Guarantee::*;
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::nonadjacent;
-
-/// The number of edges that the search for the shortest cycle of a kind may visit.
-const EDGES_MAX: u64 = 50_000_000;
-
-/// A read-write edge of a transaction that only reads. Only update serializability marks these. It
-/// takes the one bit that the other kinds leave free.
-pub(super) const RO: EdgeMask = 128;
-/// The read-write edges of any transaction, read-only or not.
-const ANY_RW: EdgeMask = RW | RO;
 
 pub(super) enum CycleResult {
     /// No forbidden cycle exists.
@@ -61,62 +43,14 @@ pub(super) enum CycleResult {
     Ended,
 }
 
-/// Returns the kinds of edges that a level has in addition to the dependencies between versions.
-pub(super) const fn extra_edges(keeps_to: ExtraOrder) -> EdgeMask {
-    match keeps_to {
-        ExtraOrder::Nothing => ON,
-        ExtraOrder::Sessions => ON | SO,
-        ExtraOrder::Time => ON | SO | RT,
-    }
-}
-
-/// Returns the kinds of dependency edges, other than read-write, that count under a guarantee. `UW`
-/// edges count only if it forbids lost updates. Otherwise, another transaction may have written
-/// between the read and the write, so the assumption behind `UW` may be wrong.
-fn dependencies(guarantee: Guarantee) -> EdgeMask {
-    match guarantee {
-        ReadUncommitted => WW,
-        _ if guarantee.implies(CursorStability) => WW | WR | UW,
-        _ => WW | WR,
-    }
-}
-
-/// Returns the rule for the closed walks that a guarantee forbids. It matches every cycle that this
-/// file must find, but is inexact in two ways:
-///
-/// - For parallel snapshot isolation and update serializability, it also matches allowed cycles.
-/// - Monotonic atomic view, read atomic, causal consistency and cursor stability also forbid
-///   certain patterns with a read-write edge. The rule ignores those, and the caller checks them
-///   separately.
-fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
-    let back = dependencies(guarantee) | extra;
-    match guarantee {
-        // No two read-write edges in a row (Cerone & Gotsman 2018, theorem 10). The rule has two
-        // states, and is in state 1 directly after a read-write edge.
-        SnapshotIsolation | ParallelSnapshotIsolation => {
-            WalkRule::new(2, |state, kind| match kind {
-                RW => (state == 0).then_some(1),
-                ON => Some(state),
-                _ => (kind & back != 0).then_some(0),
-            })
+impl CycleResult {
+    /// Returns this cycle, or else the result of the next search.
+    fn or_else(self, next_search: impl FnOnce() -> CycleResult) -> CycleResult {
+        match self {
+            CycleResult::Cycle(_) => self,
+            CycleResult::None | CycleResult::Ended => next_search(),
         }
-        // In addition, each read-write edge must follow a write-read, session or real-time edge
-        // (Cerone et al. 2017, fig. 4). State 1 means that the last edge was of such a kind.
-        Prefix => WalkRule::new(2, |state, kind| match kind {
-            RW => (state == 1).then_some(0),
-            ON => Some(state),
-            WW => Some(0),
-            _ => (kind & back != 0).then_some(1),
-        }),
-        UpdateSerializable | RepeatableRead | Serializable => WalkRule::along(back | ANY_RW),
-        _ => WalkRule::along(back),
     }
-}
-
-/// Returns true if every cycle that [`may_exist`] detects is really forbidden. The two exceptions
-/// forbid a cycle by its number of read-write edges, which a `WalkRule` does not count.
-pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
-    !matches!(guarantee, ParallelSnapshotIsolation | UpdateSerializable)
 }
 
 /// Returns true if there may be a cycle that the level forbids. [`find`] decides it.
@@ -147,7 +81,9 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         return CycleResult::None;
     }
 
-    // Each pair has the kinds of the closing edge, and those of the path back.
+    // Each pair has the kinds of the closing edge, and those of the path back. `UW` is an inferred
+    // write-write edge. It and `WR` do not count under every guarantee, but `back` has only edges
+    // that do. So a cycle along `back` is a violation whichever edge closes the witness.
     let dependencies = dependencies(guarantee);
     let g0 = (WW | UW, dependencies & !WR);
     let g1c = (WR, dependencies);
@@ -161,56 +97,90 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         }
     }
 
-    // Only prefix consistency, and the guarantees from parallel snapshot isolation up, forbid
-    // cycles with read-write edges.
+    // Cycles with read-write edges are forbidden by prefix consistency, and by parallel snapshot
+    // isolation and all that implies it. That includes repeatable read, since there are no
+    // predicates.
     if !guarantee.implies(ParallelSnapshotIsolation) && guarantee != Prefix {
         return CycleResult::None;
     }
-    find_with_rw(graph, extra, guarantee)
+    RwCycles::new(graph, extra, guarantee).find(guarantee)
 }
 
-/// Finds the simplest forbidden cycle in a graph whose cycles all have a read-write edge.
-fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleResult {
-    let back = dependencies(guarantee) | extra;
-    let whole = graph.components(back | ANY_RW);
-    if guarantee == Prefix {
-        let edges = nonadjacent::find(graph, &whole, &walk_rule(guarantee, extra));
-        return edges.map_or(CycleResult::None, CycleResult::Cycle);
+/// The searches in a graph whose cycles all have a read-write edge.
+struct RwCycles<'a> {
+    graph: &'a TxnGraph,
+    extra: EdgeMask,
+    /// The kinds of edges that count, other than read-write. These edges have no cycle.
+    acyclic: EdgeMask,
+    /// The strongly connected components along all edges that count.
+    components: SccMap,
+}
+
+impl<'a> RwCycles<'a> {
+    fn new(graph: &'a TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> Self {
+        let acyclic = dependencies(guarantee) | extra;
+        RwCycles {
+            graph,
+            extra,
+            acyclic,
+            components: graph.components(acyclic | ANY_RW),
+        }
     }
 
-    // G-single. The other edges have no cycle, so they have a topological order, which limits the
-    // search.
-    let ranks_of_back = Some(topo_ranks(graph, back));
-    let single = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
-    if matches!(single, CycleResult::Cycle(_)) || guarantee == ParallelSnapshotIsolation {
-        return single;
+    /// Runs the searches of a guarantee, simplest cycles first. If `g_single` ends at its limit,
+    /// the searches after it also find cycles with one read-write edge. Parallel snapshot isolation
+    /// has no such search, so its result is then `Ended`.
+    fn find(&self, guarantee: Guarantee) -> CycleResult {
+        match guarantee {
+            Prefix => self.forbidden_by(Prefix),
+            ParallelSnapshotIsolation => self.g_single(),
+            UpdateSerializable => self.g_single().or_else(|| self.with_one_reader_at_most()),
+            SnapshotIsolation => self.g_single().or_else(|| self.g_nonadjacent()),
+            // Serializability, and repeatable read, which is the same without predicates.
+            _ => self
+                .g_single()
+                .or_else(|| self.g_nonadjacent())
+                .or_else(|| self.g2_item()),
+        }
     }
 
-    // The search for G-single may have ended at its limit. Nothing is missed then, because the
-    // searches below also find cycles with one read-write edge.
+    /// Components do not show how many read-write edges their cycles have, so this searches from
+    /// each such edge. A topological order of the other edges keeps each search short.
+    fn g_single(&self) -> CycleResult {
+        let ranks = Some(topo_ranks(self.graph, self.acyclic));
+        CycleSearch::new(self.graph, &self.components, self.acyclic, ranks).shortest(ANY_RW)
+    }
 
-    // Update serializability requires the updates to be serializable together with any one
-    // read-only transaction (Adya 1999, PL-3U). So a forbidden cycle has at most one `RO` edge.
-    if guarantee == UpdateSerializable {
-        // First look for a cycle without any.
-        let back = back | RW;
+    fn g_nonadjacent(&self) -> CycleResult {
+        self.forbidden_by(SnapshotIsolation)
+    }
+
+    fn g2_item(&self) -> CycleResult {
+        let edges = shortest(self.graph, &self.components, RW | self.acyclic, RW);
+        edges.map_or(CycleResult::None, CycleResult::Cycle)
+    }
+
+    /// Finds a cycle that matches the guarantee's rule about neighbouring edges.
+    fn forbidden_by(&self, guarantee: Guarantee) -> CycleResult {
+        let rule = walk_rule(guarantee, self.extra);
+        let edges = nonadjacent::find(self.graph, &self.components, &rule);
+        edges.map_or(CycleResult::None, CycleResult::Cycle)
+    }
+
+    /// Update serializability requires the updates to be serializable together with any one
+    /// read-only transaction (Adya 1999, PL-3U). So a forbidden cycle has at most one `RO` edge: a
+    /// read-write edge of such a transaction.
+    fn with_one_reader_at_most(&self) -> CycleResult {
+        let graph = self.graph;
+        let back = self.acyclic | RW;
         let among_updates = graph.components(back);
         if among_updates.has_cycle {
             return CycleSearch::new(graph, &among_updates, back, None).shortest(RW);
         }
-        // Then look for one with exactly one, in the same way as for G-single.
-        let whole = graph.components(back | RO);
-        return CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back))).shortest(RO);
-    }
 
-    // G-nonadjacent, then G2-item.
-    let snapshots = walk_rule(SnapshotIsolation, extra);
-    if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
-        return CycleResult::Cycle(edges);
-    }
-    match shortest(graph, &whole, RW | back, RW) {
-        Some(edges) if guarantee != SnapshotIsolation => CycleResult::Cycle(edges),
-        _ => CycleResult::None,
+        // Look for a cycle with exactly one `RO` edge, in the same way as for G-single.
+        let components = graph.components(back | RO);
+        CycleSearch::new(graph, &components, back, Some(topo_ranks(graph, back))).shortest(RO)
     }
 }
 
@@ -241,176 +211,10 @@ pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     }
 }
 
-/// Returns the shortest cycle through the edge `closing` whose other edges are of the kinds `back`.
-pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -> Option<Vec<u32>> {
-    let whole = graph.components(back | graph.edges[closing as usize].kind);
-    let mut search = CycleSearch::new(graph, &whole, back, None);
-    search.cycle_length(&graph.edges[closing as usize], u32::MAX)?;
-    Some(search.cycle(closing))
-}
-
-/// Returns the shortest cycle that consists of an edge of the kinds `closing` and a path back along
-/// edges of these `kinds`.
-///
-/// `sccs` are the components along `kinds`, so every closing edge within one has a path back. The
-/// search therefore has a cycle before it first checks its limit, and `None` means that there is
-/// none.
-pub(super) fn shortest(
-    graph: &TxnGraph,
-    sccs: &SccMap,
-    kinds: EdgeMask,
-    closing: EdgeMask,
-) -> Option<Vec<u32>> {
-    match CycleSearch::new(graph, sccs, kinds, None).shortest(closing) {
-        CycleResult::Cycle(edges) => Some(edges),
-        CycleResult::None | CycleResult::Ended => None,
-    }
-}
-
 /// Returns each vertex's rank in a topological order that is close to the order of invocation. Only
 /// edges of these `kinds` count, and they must have no cycle.
 pub(super) fn topo_ranks(graph: &TxnGraph, kinds: EdgeMask) -> Vec<u32> {
     let txns: Vec<u32> = (0..graph.transactions).collect();
     let order = stable_order(&txns, &[&graph.outline()], kinds);
     positions(&order, graph.vertices() as usize)
-}
-
-/// A breadth-first search for a short cycle, from one closing edge after another.
-struct CycleSearch<'a> {
-    graph: &'a TxnGraph,
-    /// The strongly connected components. No cycle leaves its component.
-    sccs: &'a SccMap,
-    /// The kinds of edges that may lead back to the start of the closing edge.
-    back: EdgeMask,
-    /// A topological order of the `back` edges, if they have one.
-    ranks: Option<Vec<u32>>,
-    /// By vertex, the last search that reached it.
-    reached: Vec<BfsEntry>,
-    /// The number of the current search. Older entries in `reached` are ignored, so that list never
-    /// has to be cleared.
-    searches: u32,
-    /// The number of edges that all searches have visited, for `EDGES_MAX`.
-    edges_visited: u64,
-}
-
-/// Records that search number `search` reached a vertex at `distance`, through the edge `by`.
-#[derive(Clone, Copy, Default)]
-struct BfsEntry {
-    search: u32,
-    distance: u32,
-    by: u32,
-}
-
-impl<'a> CycleSearch<'a> {
-    fn new(graph: &'a TxnGraph, sccs: &'a SccMap, back: EdgeMask, ranks: Option<Vec<u32>>) -> Self {
-        CycleSearch {
-            graph,
-            sccs,
-            back,
-            ranks,
-            reached: vec![BfsEntry::default(); graph.vertices() as usize],
-            searches: 0,
-            edges_visited: 0,
-        }
-    }
-
-    /// Returns the shortest cycle that an edge of the kinds `closing` closes. If the search reaches
-    /// its limit, returns the shortest so far.
-    fn shortest(mut self, closing: EdgeMask) -> CycleResult {
-        let mut best: Option<Vec<u32>> = None;
-        let mut length = u32::MAX;
-        for (at, edge) in (0..).zip(&self.graph.edges) {
-            let is_closing = edge.kind & closing != 0 && self.may_lead(edge.to, edge.from);
-            if !is_closing || !self.sccs.same_scc(edge.from, edge.to) {
-                continue;
-            }
-            if let Some(transactions) = self.cycle_length(edge, length) {
-                length = transactions;
-                best = Some(self.cycle(at));
-            }
-            // No cycle has fewer than two transactions.
-            if length <= 2 {
-                break;
-            }
-            if self.edges_visited > EDGES_MAX {
-                return best.map_or(CycleResult::Ended, CycleResult::Cycle);
-            }
-        }
-        best.map_or(CycleResult::None, CycleResult::Cycle)
-    }
-
-    /// Returns false if the topological order rules out a path from `from` to `to`.
-    fn may_lead(&self, from: u32, to: u32) -> bool {
-        let ranks = self.ranks.as_ref();
-        ranks.is_none_or(|ranks| ranks[from as usize] < ranks[to as usize])
-    }
-
-    /// Returns the number of transactions in the shortest cycle with this edge, if it is below
-    /// `length_to_beat`.
-    fn cycle_length(&mut self, closing: &Edge, length_to_beat: u32) -> Option<u32> {
-        self.searches += 1;
-        self.reach(closing.to, self.weight(closing.to), u32::MAX);
-        let mut queue = VecDeque::from([closing.to]);
-        while let Some(vertex) = queue.pop_front() {
-            let BfsEntry { distance, .. } = self.reached[vertex as usize];
-            if vertex == closing.from {
-                return Some(distance);
-            }
-            for at in self.graph.edges_from(vertex) {
-                self.edges_visited += 1;
-                let Edge { to, kind, .. } = self.graph.edges[at as usize];
-                let weight = self.weight(to);
-                let is_worth_following = kind & self.back != 0
-                    && distance + weight < length_to_beat
-                    && self.sccs.same_scc(to, closing.from)
-                    && (to == closing.from || self.may_lead(to, closing.from))
-                    && self.is_nearer(to, distance + weight);
-                if !is_worth_following {
-                    continue;
-                }
-                self.reach(to, distance + weight, at);
-                // A junction adds no length, so it goes to the front of the queue (0-1 BFS).
-                match weight {
-                    0 => queue.push_front(to),
-                    _ => queue.push_back(to),
-                }
-            }
-        }
-        None
-    }
-
-    /// Returns the length that a vertex adds to a cycle: 1 for a transaction, and 0 for a junction,
-    /// which only joins edges.
-    fn weight(&self, vertex: u32) -> u32 {
-        u32::from(self.graph.is_transaction(vertex))
-    }
-
-    /// Returns whether the current search has not yet reached `vertex` within this distance.
-    fn is_nearer(&self, vertex: u32, distance: u32) -> bool {
-        let reached = self.reached[vertex as usize];
-        reached.search != self.searches || distance < reached.distance
-    }
-
-    fn reach(&mut self, vertex: u32, distance: u32, by: u32) {
-        self.reached[vertex as usize] = BfsEntry {
-            search: self.searches,
-            distance,
-            by,
-        };
-    }
-
-    /// Returns the edges of the cycle that was just found, beginning with its closing edge.
-    fn cycle(&self, closing: u32) -> Vec<u32> {
-        let Edge { from, to, .. } = self.graph.edges[closing as usize];
-        let mut edges = Vec::new();
-        let mut vertex = from;
-        while vertex != to {
-            let by = self.reached[vertex as usize].by;
-            edges.push(by);
-            vertex = self.graph.edges[by as usize].from;
-        }
-        edges.push(closing);
-        edges.reverse();
-        edges
-    }
 }

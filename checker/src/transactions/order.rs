@@ -3,6 +3,8 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `replay` | the conflicts of one order |
+//! | `clauses` | the clauses that rule out those conflicts |
 //! | `incremental_toposort` | a topological order of a graph whose edges come and go |
 //! | `solver` | the order of many pairs at once |
 //! | `implied` | the edges that follow from reads before anything is decided |
@@ -17,44 +19,44 @@
 //!
 //! 1. Add the edges that follow from the known ones. That settles most choices.
 //! 2. Ask the SAT solver for a topological order that satisfies its clauses. At first it has none.
-//! 3. Replay the transactions in that order (`find_conflicts`). If every read returns its recorded
-//!    value, the history is valid.
+//! 3. Replay the transactions in that order. If every read returns its recorded value, the history
+//!    is valid.
 //! 4. Otherwise add clauses for each conflict, and go back to 2. If the order was T1, T2, T3, the
 //!    clause is "T2 before T1, or T3 before T2".
 //!
 //! So writes that are never read cost nothing, and a valid verdict rests on a replay.
 //!
-//! At levels with snapshots, each transaction is *split* into two vertices: one reads, and a later
-//! one writes. The solver treats both as transactions, so a `txn` in a `Polygraph` is a vertex.
+//! At levels with snapshots, `Polygraph::split` turns each transaction into two vertices. The
+//! solver treats both as transactions, so each `txn` in a `Polygraph` is a vertex:
+//!
+//! ```text
+//! transaction t:    vertex 2t  ------------->  vertex 2t + 1
+//!                   its reads                  its writes
+//! ```
 //!
 //! The problem is NP-complete (Papadimitriou 1979, §4). It is hard with many concurrent blind
 //! writes to keys that other transactions read, and with values that are written many times.
 
+mod clauses;
 mod implied;
 mod incremental_toposort;
 mod refuted;
+mod replay;
 mod snapshot_split;
 mod solver;
 
 use super::anomaly::Evidence;
-use super::cycles::topo_ranks;
 use super::graph::{EdgeMask, ON, RT, RW, SO, TxnGraph, UW, WR, WW};
 use super::level::{ExtraOrder, Level};
 use super::versions::{INITIAL, VersionIndex};
 use crate::linearizability::budget::Budget;
 use crate::linearizability::limiter::MayRun;
+use clauses::PolySearch;
 use implied::ImpliedEdges;
-use incremental_toposort::TopoOrder;
-use solver::{Literal, SatResult, SatSolver, not};
+use solver::SatResult;
 
-/// All kinds of edges: the three dependencies, real time (`RT`) and session order (`SO`). `UW` is a
-/// kind of write-write edge, and `ON` is the second half of an edge that passes through an
-/// auxiliary vertex.
+/// Every kind of edge in the dependency graph.
 const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
-
-/// The most earlier writes for which one read or write adds clauses after one replay. If further
-/// writes are in the way, a later replay finds them.
-const BETWEEN_MAX: usize = 8;
 
 /// Limits each attempt of `find_with_extra_order`. The solver polls `may_run` as it works, so the
 /// number of polls measures its work.
@@ -66,7 +68,7 @@ pub(super) enum OrderResult {
     Order(Vec<u32>),
     /// No order exists.
     None(Evidence),
-    /// A limit was reached, or the solver's order contradicts real time.
+    /// A limit was reached, or the order failed its final check.
     Unknown,
 }
 
@@ -84,7 +86,8 @@ pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_
     let all = versions.all;
     let poly = Polygraph::new(versions, level.keeps_to, level);
     match poly.solve(&mut may_run) {
-        // The replay checks only reads and writes, so check real time separately.
+        // The graph has the edges of real time, so the order should always pass this test. It is a
+        // safeguard, like the replay, which checks only reads and writes.
         PolyResult::Order(order) if !in_real_time || poly.agrees_with_time(versions, &order) => {
             OrderResult::Order(order)
         }
@@ -102,9 +105,9 @@ fn find_with_extra_order(
     level: Level,
     may_run: &mut MayRun<'_>,
 ) -> Option<Vec<u32>> {
-    for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
-        // `Sessions` is weaker than `Time`. If the level itself requires this order, it requires
-        // the rest of the list too, and the full search covers them.
+    let strongest_first = [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)];
+    for (keeps_to, kind) in strongest_first {
+        // Only an order that is stronger than the level's own adds anything to the full search.
         if keeps_to <= level.keeps_to {
             break;
         }
@@ -157,8 +160,9 @@ struct PolyWrite {
     /// The position of the write's micro-operation.
     place: u32,
     key: u32,
-    /// The vertex after which no other transaction may write the key until this write. Under
-    /// snapshot isolation, this is the transaction's reading half; otherwise it equals `txn`.
+    /// The vertex after which no other transaction may write the key until this write. It starts
+    /// out as `txn`. Under snapshot isolation, `split` moves it back to the transaction's reading
+    /// half.
     since: u32,
 }
 
@@ -289,212 +293,6 @@ impl Polygraph {
                 return PolyResult::Unknown;
             }
         }
-    }
-}
-
-/// The solver with its clauses so far, and the indices for replaying its orders.
-struct PolySearch<'a> {
-    poly: &'a Polygraph,
-    solver: SatSolver,
-    /// A value that was written several times leaves open which write a read saw. For each such
-    /// read, this has a variable for each possible writer, and then one for the initial value if
-    /// that is possible too. Empty until the read has a conflict.
-    choices: Vec<Vec<Literal>>,
-    /// By transaction, the indices of its reads in `poly.reads`, and of its writes in
-    /// `poly.writes`.
-    reads: Vec<Vec<u32>>,
-    writes: Vec<Vec<u32>>,
-    /// One more than the highest key.
-    keys: usize,
-}
-
-/// The write that a read is taken to have seen.
-struct ChosenWriter {
-    /// `None` for the initial value.
-    writer: Option<u32>,
-    /// The choice of the solver, if the read has several possible writers.
-    choice: Option<Literal>,
-}
-
-/// A reason why an order does not explain the history.
-enum OrderConflict {
-    /// A read would return another value.
-    Read {
-        read: u32,
-        /// The last transactions that write the register before the read, oldest first.
-        last_writers: Vec<u32>,
-    },
-    /// Two transactions that write the same key overlap, which snapshot isolation forbids. Holds
-    /// indices in `Polygraph::writes`.
-    Writes(u32, u32),
-}
-
-impl<'a> PolySearch<'a> {
-    /// Prepares a search. `graph` is the polygraph's graph with all implied edges.
-    fn new(poly: &'a Polygraph, graph: &TxnGraph) -> Self {
-        let ranks = topo_ranks(graph, ALL);
-        let mut search = PolySearch {
-            poly,
-            solver: SatSolver::new(TopoOrder::new(graph, ranks)),
-            choices: vec![Vec::new(); poly.reads.len()],
-            reads: vec![Vec::new(); poly.graph.transactions as usize],
-            writes: vec![Vec::new(); poly.graph.transactions as usize],
-            keys: 0,
-        };
-
-        for (place, read) in (0..).zip(&poly.reads) {
-            search.reads[read.txn as usize].push(place);
-            search.keys = search.keys.max(read.key as usize + 1);
-        }
-        for (place, write) in (0..).zip(&poly.writes) {
-            search.writes[write.txn as usize].push(place);
-            search.keys = search.keys.max(write.key as usize + 1);
-        }
-        search
-    }
-
-    /// Returns the transactions in the solver's current order.
-    fn order(&self) -> Vec<u32> {
-        let mut order: Vec<u32> = (0..self.poly.graph.transactions).collect();
-        order.sort_unstable_by_key(|&txn| self.solver.topology.rank(txn));
-        order
-    }
-
-    /// Returns true if the order explains every read. Otherwise, adds clauses for its conflicts.
-    fn accept_or_constrain(&mut self, order: &[u32]) -> bool {
-        let conflicts = self.find_conflicts(order);
-        let is_explained = conflicts.is_empty();
-        // A new clause resets the solver's choices, so they are all read first.
-        let writer_of = |conflict: &OrderConflict| match conflict {
-            OrderConflict::Read { read, .. } => self.chosen_writer(*read),
-            OrderConflict::Writes(..) => None,
-        };
-        let chosen_writers: Vec<_> = conflicts.iter().map(writer_of).collect();
-        for (conflict, chosen) in conflicts.into_iter().zip(chosen_writers) {
-            match (conflict, chosen) {
-                (OrderConflict::Read { read, last_writers }, Some(chosen)) => {
-                    self.constrain_read(read, chosen, &last_writers)
-                }
-                // The read has several possible writers, and the solver has not chosen among them
-                // yet.
-                (OrderConflict::Read { read, .. }, None) => self.add_choices(read),
-                (OrderConflict::Writes(one, other), _) => self.constrain_writes(one, other),
-            }
-        }
-        is_explained
-    }
-
-    /// Replays an order, and returns the wrong reads and the overlapping writes.
-    fn find_conflicts(&self, order: &[u32]) -> Vec<OrderConflict> {
-        let mut conflicts = Vec::new();
-        let mut writes_by_key: Vec<Vec<u32>> = vec![Vec::new(); self.keys];
-        let writer = |write: &u32| self.poly.writes[*write as usize].txn;
-        for &txn in order {
-            for &read in &self.reads[txn as usize] {
-                let recorded = &self.poly.reads[read as usize];
-                let earlier = &writes_by_key[recorded.key as usize];
-                let is_right = match earlier.last().map(writer) {
-                    Some(last) => recorded.writers.contains(&last),
-                    None => recorded.may_be_first,
-                };
-                if !is_right {
-                    let from = earlier.len().saturating_sub(BETWEEN_MAX);
-                    let last_writers = earlier[from..].iter().map(writer).collect();
-                    conflicts.push(OrderConflict::Read { read, last_writers });
-                }
-            }
-
-            for &write in &self.writes[txn as usize] {
-                let PolyWrite { key, since, .. } = self.poly.writes[write as usize];
-                let earlier = &mut writes_by_key[key as usize];
-                // Earlier writes of the key overlap this one if they come after its transaction
-                // began.
-                let begun = self.solver.topology.rank(since);
-                let latest = earlier.iter().rev().take(BETWEEN_MAX);
-                let overlap = latest.take_while(|it| self.solver.topology.rank(writer(it)) > begun);
-                conflicts.extend(overlap.map(|&other| OrderConflict::Writes(other, write)));
-                earlier.push(write);
-            }
-        }
-        conflicts
-    }
-
-    /// The writer that a read is taken to have seen; `None` if the solver has not chosen one.
-    fn chosen_writer(&self, read: u32) -> Option<ChosenWriter> {
-        let recorded = &self.poly.reads[read as usize];
-        // With a single possibility, the solver has nothing to choose.
-        match (recorded.writers.as_slice(), recorded.may_be_first) {
-            (&[only], false) => {
-                return Some(ChosenWriter {
-                    writer: Some(only),
-                    choice: None,
-                });
-            }
-            ([], _) => {
-                return Some(ChosenWriter {
-                    writer: None,
-                    choice: None,
-                });
-            }
-            _ => {}
-        }
-        let choices = &self.choices[read as usize];
-        let place = choices.iter().position(|&it| self.solver.holds(it))?;
-        Some(ChosenWriter {
-            writer: recorded.writers.get(place).copied(),
-            choice: Some(choices[place]),
-        })
-    }
-
-    /// Lets the solver choose which writer a read saw.
-    fn add_choices(&mut self, read: u32) {
-        let recorded = &self.poly.reads[read as usize];
-        let count = recorded.writers.len() + usize::from(recorded.may_be_first);
-        let choices: Vec<Literal> = (0..count).map(|_| self.solver.new_choice()).collect();
-        // The vertices to blame if these clauses take part in a refutation.
-        let to_blame = recorded.vertices();
-        // A chosen writer must precede the reader, and at least one choice must hold.
-        for (&choice, &writer) in choices.iter().zip(&recorded.writers) {
-            let comes_first = self.solver.before(writer, recorded.txn);
-            self.solver
-                .add(vec![not(choice), comes_first], to_blame.clone());
-        }
-        self.solver.add(choices.clone(), to_blame);
-        self.choices[read as usize] = choices;
-    }
-
-    /// Requires each write between a read and its writer to come before both or after both.
-    fn constrain_read(&mut self, read: u32, chosen: ChosenWriter, last_writers: &[u32]) {
-        let ChosenWriter {
-            writer: source,
-            choice,
-        } = chosen;
-        let between = last_writers
-            .iter()
-            .rev()
-            .take_while(|&&it| Some(it) != source);
-        let reader = self.poly.reads[read as usize].txn;
-        for &writer in between {
-            // The clause: `writer` follows the reader, or precedes `source`, or the read has
-            // another source. Nothing can precede the initial value.
-            let mut literals = vec![self.solver.before(reader, writer)];
-            literals.extend(source.map(|source| self.solver.before(writer, source)));
-            literals.extend(choice.map(not));
-            let mut to_blame = self.poly.reads[read as usize].vertices();
-            to_blame.push(writer);
-            self.solver.add(literals, to_blame);
-        }
-    }
-
-    /// Requires one of two writers of a key to begin after the other has committed.
-    fn constrain_writes(&mut self, one: u32, other: u32) {
-        let [one, other] = [one, other].map(|write| self.poly.writes[write as usize]);
-        let literals = vec![
-            self.solver.before(one.txn, other.since),
-            self.solver.before(other.txn, one.since),
-        ];
-        let to_blame = vec![one.since, one.txn, other.since, other.txn];
-        self.solver.add(literals, to_blame);
     }
 }
 

@@ -32,7 +32,8 @@ use tribunal_histories::Value;
 use self::untyped::{index_elements, map_cached};
 use super::monitored::{Monitored, Unmonitored};
 use super::object::{
-    Call, CallClass, CountEffects, DynSteps, ElementIndex, NEVER, Object, StateId,
+    Call, CallClass, CountEffects, DynSteps, ElementIndex, NEVER, Object, Shrinking, StateId,
+    UserModel,
 };
 use crate::hash_index::{HashIndex, hash_of};
 use crate::heap_size;
@@ -364,6 +365,12 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         self.monitored().monitor(&intervals, limiter)
     }
 
+    fn show(&self, state: StateId) -> Value {
+        (self.hooks.show)(&self.spec, self.states().get(state))
+    }
+}
+
+impl<S: Specification> Shrinking for SpecSteps<S> {
     /// Indexes the elements of a container that each class adds, removes or sees.
     fn elements(&self, limiter: &mut Limiter<'_>) -> Option<ElementIndex> {
         let usage_of = |class: usize| {
@@ -409,11 +416,9 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
             effects: self.keys.iter().map(counted).collect(),
         })
     }
-
-    fn show(&self, state: StateId) -> Value {
-        (self.hooks.show)(&self.spec, self.states().get(state))
-    }
 }
+
+impl<S: Specification> UserModel for SpecSteps<S> {}
 
 #[cfg(test)]
 mod tests {

@@ -11,35 +11,44 @@
 //! Each order of some concurrent appends gives a different value, and the search would have to
 //! visit them all. But if the only read returns "abc", then only its prefixes "", "a", "ab" and
 //! "abc" can lead to that response. All other results, such as "ba", are equally useless, so `step`
-//! merges them into one state. On a key with appends, there are thus three kinds of state number:
+//! merges them into one state. There are thus three kinds of state number:
 //!
 //! | number | state |
 //! |---|---|
 //! | below `PrefixStates::FIRST` | the value with this symbol |
 //! | from `PrefixStates::FIRST` on | a prefix of a recorded string, which has no symbol |
-//! | `UNNAMED` | any value that is no prefix of a recorded value |
+//! | `UNNAMED` | any value that no later call can recognise |
 //!
-//! Only the search can do without the real values. So there are three ways to run calls, which
-//! differ in the result of appending "a" to "b":
+//! `step` returns `UNNAMED` for a result like "ba". On any key, the search may also use that number
+//! by itself, for a value that no later call mentions.
 //!
-//! | method | purpose | result |
-//! |---|---|---|
-//! | `step` | the search | `UNNAMED` |
-//! | `step_exactly` | real values for a counterexample | a new symbol for "ba" |
-//! | `replay` | verifying an order that the search found | "ba" in a buffer, without a symbol |
+//! A counterexample shows real values, so it uses `step_exactly`, which interns "ba". `replay`
+//! needs real values too, and has its own module.
+
+mod replay;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tribunal_histories::Value;
 
-use super::append_prefixes::{Prefixes, TextPrefixes};
-use super::object::{CallClass, DynSteps, Object, PrefixStates, StateId, UNNAMED};
+use super::append_prefixes::{PrefixStates, Prefixes, TextPrefixes};
+use super::object::{CallClass, DynSteps, Object, Shrinking, StateId, UNNAMED, UserModel};
 use crate::interner::{Interner, InternerSize, Symbol};
 use crate::linearizability::limiter::HeapSize;
 use crate::specification::{Effect, Kv, KvCall, RegisterCall, RegisterReturn, Specification};
 
 /// A call, with its response if that is known.
 pub(crate) type KvExchange = (KvCall, Option<RegisterReturn<Symbol>>);
+
+/// A class of calls on a key.
+#[derive(Clone, Copy)]
+pub(super) struct KvClass {
+    pub(super) exchange: KvExchange,
+    /// The class of the same call with an unknown response. To find the first violation, the
+    /// checker also checks the history up to earlier events. A call that is still open at such an
+    /// event has this class.
+    pub(super) unknown: u32,
+}
 
 /// The steps of one key.
 struct KvSteps {
@@ -60,16 +69,8 @@ struct KvSteps {
 }
 
 /// Builds the `Object` for one key: its initial state, its classes and its steps.
-///
-/// Each class comes with the number of the class that has the same call and an unknown response.
-/// That class stands in for it when only the beginning of the history is checked, and the call is
-/// still open there.
-pub(super) fn object_of(
-    initial: Symbol,
-    mut symbols: Interner,
-    classes: &[(KvExchange, u32)],
-) -> Object {
-    let calls: Vec<KvExchange> = classes.iter().map(|&(exchange, _)| exchange).collect();
+pub(super) fn object_of(initial: Symbol, mut symbols: Interner, classes: &[KvClass]) -> Object {
+    let calls: Vec<KvExchange> = classes.iter().map(|class| class.exchange).collect();
     let has_appends = calls
         .iter()
         .any(|(call, _)| matches!(call, KvCall::Append(_)));
@@ -89,22 +90,12 @@ pub(super) fn object_of(
         grown: AtomicUsize::new(0),
     };
 
-    let class = |&((call, returned), unknown): &(KvExchange, u32)| CallClass {
-        effect: match call {
-            // An append is impossible only if the value has the wrong type. Prefixes exist only if
-            // all types agree, so the append is then possible in every state: `Total`.
-            KvCall::Append(_) if steps.prefixes.is_some() => Effect::Total,
-            _ => steps
-                .kv
-                .effect(&call, returned.as_ref())
-                .map(Symbol::number),
-        },
-        is_known: returned.is_some(),
-        unknown,
-    };
     Object {
         initial: initial.number(),
-        classes: classes.iter().map(class).collect(),
+        classes: classes
+            .iter()
+            .map(|&class| steps.summarize(class))
+            .collect(),
         steps: Box::new(steps),
     }
 }
@@ -136,6 +127,22 @@ fn prefixes_of(initial: Symbol, symbols: &mut Interner, calls: &[KvExchange]) ->
 }
 
 impl KvSteps {
+    /// Returns the properties of a class that the search uses.
+    fn summarize(&self, class: KvClass) -> CallClass {
+        let (call, returned) = class.exchange;
+        let effect = match call {
+            // An append is impossible only if the value has the wrong type. Prefixes exist only if
+            // all types agree, so the append is then possible in every state: `Total`.
+            KvCall::Append(_) if self.prefixes.is_some() => Effect::Total,
+            _ => self.kv.effect(&call, returned.as_ref()).map(Symbol::number),
+        };
+        CallClass {
+            effect,
+            is_known: returned.is_some(),
+            unknown: class.unknown,
+        }
+    }
+
     /// Returns the index of prefixes, if the key has appends and its values are strings.
     fn text_prefixes(&self) -> Option<&TextPrefixes> {
         match &self.prefixes {
@@ -170,17 +177,16 @@ impl DynSteps for KvSteps {
             return Some(UNNAMED);
         }
         let next = prefixes.append(&self.kv.symbols(), state, suffix);
-        // `append` also finds the symbols that `step_exactly` has added since the baseline. No
-        // response contains such a value, so it must become `UNNAMED` like any other useless
-        // result.
+        // An earlier replay or counterexample may have interned more lists, and `append` finds
+        // those too. No recorded value begins with such a list, so it must become `UNNAMED` as
+        // well.
         let next = next.filter(|&it| {
             it >= PrefixStates::FIRST || self.baseline.includes(Symbol::numbered(it))
         });
         Some(next.unwrap_or(UNNAMED))
     }
 
-    /// Takes the specification's step, which interns the result of an append. The other two methods
-    /// treat only appends specially, and call this for reads, writes and cas.
+    /// Takes the specification's step, which interns the result of an append.
     fn step_exactly(&self, state: StateId, class: u32) -> Option<StateId> {
         let (call, returned) = &self.calls[class as usize];
         let state = Symbol::numbered(state);
@@ -191,75 +197,29 @@ impl DynSteps for KvSteps {
         Some(next.number())
     }
 
-    /// Runs a whole order of calls, to verify it or to find its final state. Appends go to a
-    /// `String`, because a symbol for each intermediate string would take quadratic space.
     fn replay(&self, start: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
-        let mut state = start;
-        // While this is set, it is the key's value, and `state` is out of date.
-        let mut appended: Option<String> = None;
-        for class in classes {
-            if let (KvCall::Append(suffix), Some(_)) =
-                (self.calls[class as usize].0, self.text_prefixes())
-            {
-                let symbols = self.kv.symbols();
-                let text = |symbol| symbols.text(symbol).unwrap_or_default();
-                let current = || text(Symbol::numbered(state)).to_owned();
-                appended.get_or_insert_with(current).push_str(text(suffix));
-                continue;
-            }
-
-            // Every call except a plain write compares the value, so it needs the string's symbol.
-            // If the string has none, it equals no recorded value. `UNNAMED` gives the same result
-            // in every comparison, so it can stand in for the string.
-            let is_plain_write = matches!(
-                self.calls[class as usize],
-                (
-                    KvCall::Register(RegisterCall::Write(_)),
-                    None | Some(RegisterReturn::Done)
-                )
-            );
-            if let Some(text) = appended.as_ref().filter(|_| !is_plain_write) {
-                let symbol = self.kv.symbols().find_text(text);
-                state = symbol.map_or(UNNAMED, Symbol::number);
-            }
-
-            state = self.step_exactly(state, class)?;
-            // If the state is still `UNNAMED`, the call has left the value unchanged, as a failed
-            // cas does. The next append then needs the string. Otherwise `state` is up to date
-            // again.
-            appended = appended.filter(|_| state == UNNAMED);
-        }
-
-        match appended {
-            Some(text) => {
-                let named = self.kv.symbols().name(&Value::Text(text));
-                self.update_size();
-                Some(named.number())
-            }
-            None => Some(state),
-        }
+        replay::run(self, start, classes)
     }
 
-    /// Returns whether `step_exactly` can run every call of this key in `UNNAMED`. The question
-    /// also arises without appends, because the search uses `UNNAMED` for any value that no later
-    /// call mentions. Reads, writes and cas only compare symbols, so they can run. An exact append
-    /// needs the real value, which `UNNAMED` has lost.
+    /// Returns whether `step_exactly` may be given `UNNAMED` as its state. Reads, writes and cas
+    /// only compare symbols, so they can run there. An exact append needs the real value, which
+    /// `UNNAMED` has lost. On a key with appends, the caller therefore falls back to `step`.
     fn supports_unnamed(&self) -> bool {
         !self.has_appends
     }
 
-    /// Updates `matters_until`, which has for each symbol the last time at which a call can see it.
-    /// If a read at time 9 returns "ab", then "a" matters until 9 too, because an append leads from
-    /// it to "ab".
-    ///
-    /// The prefixes without a symbol have no entry there. The result maps each of them to a string
-    /// that has one, and is empty for lists. Returns `None` if the key has no `prefixes`.
-    fn propagate(&self, matters_until: &mut Vec<u32>) -> Option<PrefixStates> {
-        self.prefixes
-            .as_ref()?
-            .propagate(&self.kv.symbols(), matters_until);
-        let prefixes = self.text_prefixes().map(|it| it.strings.clone());
-        Some(prefixes.unwrap_or_default())
+    fn propagate(&self, matters_until: &mut Vec<u32>) {
+        if let Some(prefixes) = &self.prefixes {
+            prefixes.propagate(&self.kv.symbols(), matters_until);
+        }
+    }
+
+    fn prefix_states(&self) -> Option<PrefixStates> {
+        Some(match self.prefixes.as_ref()? {
+            // Every prefix of a list has a symbol.
+            Prefixes::Lists => PrefixStates::default(),
+            Prefixes::Texts(texts) => texts.states.clone(),
+        })
     }
 
     fn clear_cache(&self) {
@@ -278,3 +238,7 @@ impl DynSteps for KvSteps {
         }
     }
 }
+
+impl Shrinking for KvSteps {}
+
+impl UserModel for KvSteps {}

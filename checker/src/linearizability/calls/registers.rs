@@ -1,4 +1,14 @@
 //! Decodes the operations on a register, or on one key of a store.
+//!
+//! `RegisterParser` turns an operation into a call and a response, with interned values.
+//! `KvDecoder` then numbers the distinct pairs of call and response, which are the *classes*.
+//!
+//! A delete becomes a write of nil. The history's header says what nil means:
+//!
+//! | header | nil in an argument, or a delete | a read of nil |
+//! |---|---|---|
+//! | `Nil::Initial` | the initial value | returned the initial value |
+//! | `Nil::Unknown` | nil itself | reveals nothing, and is dropped |
 
 use std::sync::Arc;
 
@@ -6,11 +16,19 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{FailedCas, Header, Nil, Value};
 
 use super::decoder::{DecodeError, Decoded, OpClass, OpDecoder, RawAnswer};
-use super::kv::{self, KvExchange};
+use super::kv::{self, KvClass, KvExchange};
 use super::object::Object;
 use crate::interner::{Interner, Symbol};
 use crate::specification::parse::{done_or_refused, expect_done, old_and_new};
 use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
+
+/// The response of a delete that removed the key. `Kv` defines `Mismatch` for a write as "the key
+/// held another value than the written one", which here is nil.
+const REMOVED_ONE: RegisterReturn<Symbol> = RegisterReturn::Mismatch;
+
+/// The response of a delete that found no key. `Kv` defines `Value` for a write as the value that
+/// the key held before.
+const REMOVED_NONE: RegisterReturn<Symbol> = RegisterReturn::Value(Symbol::NULL);
 
 /// Converts operations to calls on symbols. A *symbol* is the number of an interned value.
 pub(crate) struct RegisterParser {
@@ -47,8 +65,7 @@ impl RegisterParser {
         }))
     }
 
-    /// Interns a value. Nil means the initial value, unless the history defines nil as no
-    /// information.
+    /// Interns a value, and treats nil as in the table above.
     fn intern(&mut self, value: &Value) -> Symbol {
         match (value, self.nil) {
             (Value::Null, Nil::Initial) => self.initial,
@@ -63,16 +80,14 @@ impl RegisterParser {
         if raw.f != "delete" || answer == raw.argument {
             return None;
         }
-        // A delete is a write of nil. 1 means that the key held something other than nil, which
-        // `Mismatch` expresses for a write. 0 means that it held nil.
         let returned = match answer {
-            Value::Int(1) => RegisterReturn::Mismatch,
-            Value::Int(0) | Value::Bool(false) => RegisterReturn::Value(Symbol::NULL),
+            Value::Int(1) => REMOVED_ONE,
+            Value::Int(0) | Value::Bool(false) => REMOVED_NONE,
             _ => return None,
         };
 
-        // A delete restores the initial value. Unless that value is nil, the state cannot show
-        // whether the key exists, so ignore the count.
+        // Both responses take nil to mean a missing key. With another initial value, the state
+        // cannot show whether the key exists, so ignore the count.
         if self.initial != Symbol::NULL {
             return Some(RegisterReturn::Done);
         }
@@ -93,6 +108,7 @@ impl RegisterParser {
         let returned = match answer {
             RawAnswer::Ok(Value::Null) if is_read && self.nil == Nil::Unknown => return Ok(None),
             RawAnswer::Ok(value) if is_read => RegisterReturn::Value(self.intern(value)),
+            // A cas that returned false found another value. Any acknowledgement means success.
             RawAnswer::Ok(value) if is_cas => done_or_refused(value, raw.argument, Done, Mismatch)
                 .map_err(DecodeError::InAnswer)?,
             RawAnswer::Ok(value) if let Some(told) = self.parse_removed(raw, value) => told,
@@ -100,6 +116,7 @@ impl RegisterParser {
                 expect_done(value, raw.argument).map_err(DecodeError::InAnswer)?;
                 Done
             }
+            // The header may declare that a cas fails only if it finds another value.
             RawAnswer::Failed if is_cas && self.failed_cas == FailedCas::Observed => Mismatch,
             RawAnswer::Failed | RawAnswer::Unknown => return Ok(Some((call, None))),
         };
@@ -110,8 +127,7 @@ impl RegisterParser {
 /// Sorts the operations on one key into classes, which have the same call and response.
 pub(super) struct KvDecoder {
     parser: RegisterParser,
-    /// Each class, with the number of the class that has the same call and an unknown response.
-    classes: Vec<(KvExchange, u32)>,
+    classes: Vec<KvClass>,
     numbers: FxHashMap<KvExchange, u32>,
 }
 
@@ -124,13 +140,18 @@ impl KvDecoder {
         }
     }
 
+    /// Returns the number of a class, and adds the class if it is new.
     fn intern(&mut self, exchange @ (call, returned): KvExchange) -> u32 {
         if let Some(&class) = self.numbers.get(&exchange) {
             return class;
         }
-        let unknown = returned.map(|_| self.intern((call, None)));
+
+        // The checker also looks at prefixes of the history, in which this call may still be open.
+        // So a call with a response needs a second class without one.
+        let without_response = returned.map(|_| self.intern((call, None)));
         let number = self.classes.len() as u32;
-        self.classes.push((exchange, unknown.unwrap_or(number)));
+        let unknown = without_response.unwrap_or(number);
+        self.classes.push(KvClass { exchange, unknown });
         self.numbers.insert(exchange, number);
         number
     }

@@ -22,10 +22,11 @@
 //! calls on the elements 2 and 3 have no order, so the calls on 1 are not part of the evidence.
 //!
 //! `find` looks for such a part, `bisect` for the shortest prefix of the history that it refutes,
-//! and `shrink` removes its unnecessary elements. Each stops trying parts once its fixed
-//! *allowance* of work is used up, or the `Budget` of time and memory. A part that is not decided
-//! counts as having an order. The counterexample may then be larger than necessary, but it is still
-//! right.
+//! and `shrink` removes its unnecessary elements. Each gives up on further parts when its
+//! allowance of work is used up. A part that is not decided counts as having an order. The
+//! counterexample may then be larger than necessary, but it is still right.
+
+mod suspects;
 
 use std::sync::Arc;
 
@@ -38,22 +39,25 @@ use crate::linearizability::calls::object::{Call, ElementIndex, Object, Usage};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 
-/// The allowance for one `find`, `bisect` or `shrink`, in *moves*: decisions of a search, such as
-/// to put a call next in the order. Only the two costs below are charged to it. A search that
-/// decides its part is free.
-const ALLOWANCE: u64 = 1 << 18;
-/// The flat charge for a part whose search stays undecided.
-const CHARGE_IF_UNDECIDED: u64 = 1 << 14;
-/// The number of calls that take as long to filter as one move.
-const CALLS_PER_MOVE: u64 = 64;
+// Work is measured in *moves*: decisions of a search, such as to put a call next in the order.
+
 /// The maximum number of moves in the search of one part.
 const MOVES_EACH: u64 = 1 << 16;
+/// The allowance for all parts that one `find`, `bisect` or `shrink` tries. Each part is charged
+/// for filtering the calls, and for its search only if that stays undecided.
+const ALLOWANCE: u64 = 1 << 18;
+/// The charge for filtering: this many calls take as long as one move.
+const CALLS_PER_MOVE: u64 = 64;
+/// The charge for an undecided search. The allowance covers 16 of them.
+const CHARGE_IF_UNDECIDED: u64 = 1 << 14;
+
 /// The maximum number of elements in a part that `find` tries.
 const ELEMENTS_MAX: usize = 64;
 
 /// Searches for a few elements whose calls have no order.
 pub(crate) struct ElementSearch<'a> {
     object: &'a Arc<Object>,
+    /// The limits on time and memory of the whole check.
     budget: &'a Budget<'a>,
     /// The numbered elements, and those that each *class* of calls concerns. Calls have the same
     /// class if they have the same arguments and response.
@@ -69,10 +73,19 @@ pub(crate) struct ElementSet {
     with_empty: bool,
 }
 
+impl ElementSet {
+    fn sorted(&self) -> Vec<u32> {
+        let mut elements: Vec<u32> = self.elements.iter().copied().collect();
+        elements.sort_unstable();
+        elements
+    }
+}
+
 /// The history of a part: the calls on its elements, with only those elements in their responses.
 pub(crate) struct SubObject {
     pub(crate) object: Arc<Object>,
-    /// The elements, if responses list all elements; otherwise empty.
+    /// The elements to which the counterexample must shorten the responses that it shows. Empty
+    /// unless responses list all elements, because no other response needs shortening.
     pub(crate) elements: Vec<Value>,
     pub(crate) calls: Vec<Call>,
     /// The number of each call in the whole object.
@@ -145,9 +158,7 @@ impl<'a> ElementSearch<'a> {
     /// Leaves out unnecessary elements, and returns the remaining calls.
     pub(crate) fn shrink(&mut self, calls: &[Call], mut part: ElementSet) -> Option<SubObject> {
         self.allowance_left = ALLOWANCE;
-        let mut elements: Vec<u32> = part.elements.iter().copied().collect();
-        elements.sort_unstable();
-        for element in elements {
+        for element in part.sorted() {
             part.elements.remove(&element);
             if self.is_refuted(calls, &part) != Some(true) {
                 part.elements.insert(element);
@@ -175,39 +186,6 @@ impl<'a> ElementSearch<'a> {
             Usage::Element(element) => Some(*element),
             Usage::Listed(_) | Usage::Any | Usage::None | Usage::Whole => None,
         }
-    }
-
-    /// Returns the elements that the `blamed` calls concern, or that are wrong in the lists they
-    /// returned.
-    fn blamed_elements(&self, calls: &[Call], blamed: &[u32]) -> FxHashSet<u32> {
-        let blamed = || blamed.iter().map(|&call| &calls[call as usize]);
-        let mut elements: FxHashSet<u32> = blamed().filter_map(|call| self.element(call)).collect();
-        let lists = || {
-            blamed().filter_map(|call| match self.usage(call) {
-                Usage::Listed(listed) => Some((call, &listed[..])),
-                _ => None,
-            })
-        };
-
-        for (call, listed) in lists() {
-            let begun = calls.iter().take_while(|it| it.invoked <= call.completed);
-            let mut unmatched: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
-            // Match each listed element with an earlier call on it. The first one without a match
-            // was never added, or is listed twice.
-            let unexplained = listed.iter().find(|element| !unmatched.remove(element));
-            elements.extend(unexplained);
-
-            // Compare with each other list. Take an element that only the other list has, and the
-            // two elements at the first position where the lists differ.
-            let these: FxHashSet<u32> = listed.iter().copied().collect();
-            for (_, others) in lists() {
-                elements.extend(others.iter().find(|element| !these.contains(element)));
-                let both = listed.iter().zip(others);
-                let differ = both.filter(|(this, other)| this != other).take(1);
-                elements.extend(differ.flat_map(|(&this, &other)| [this, other]));
-            }
-        }
-        elements
     }
 
     /// Returns the calls that concern a part, in order of invocation.
@@ -238,25 +216,25 @@ impl<'a> ElementSearch<'a> {
     /// Returns the calls on a part, as an object with only that part's elements.
     fn project(&self, calls: &[Call], part: &ElementSet) -> Option<SubObject> {
         let call_ids = self.calls_of(calls, part);
-        let mut elements: Vec<u32> = part.elements.iter().copied().collect();
-        elements.sort_unstable();
-        let elements = elements.iter().map(|&it| &self.index.elements[it as usize]);
-        let elements: Vec<&Value> = elements.collect();
-
         let kept_calls = || call_ids.iter().map(|&call| calls[call as usize]);
-        let classes: Vec<u32> = kept_calls().map(|call| call.class).collect();
+        let old_classes: Vec<u32> = kept_calls().map(|call| call.class).collect();
+
+        // The object uses `values` to simplify its specification, and `keeps` to shorten the lists
+        // in responses. The classes get new numbers.
+        let elements = part.sorted().into_iter();
+        let values: Vec<&Value> = elements
+            .map(|it| &self.index.elements[it as usize])
+            .collect();
         let listed = |class: u32| match &self.index.uses[class as usize] {
             Usage::Listed(listed) => &listed[..],
             _ => &[],
         };
-        // Says whether the element at this position in the response of this class stays in the
-        // response.
         let keeps = |class, place| part.elements.contains(&listed(class)[place]);
-        let (object, classes) = self.object.steps.project(&classes, &elements, &keeps)?;
+        let (object, new_classes) = self.object.steps.project(&old_classes, &values, &keeps)?;
 
-        let calls = kept_calls().zip(classes);
+        let calls = kept_calls().zip(new_classes);
         let calls = calls.map(|(call, class)| Call { class, ..call });
-        let shown = elements.into_iter().filter(|_| self.index.lists_all);
+        let shown = values.into_iter().filter(|_| self.index.lists_all);
         Some(SubObject {
             object: Arc::new(object),
             elements: shown.cloned().collect(),

@@ -25,8 +25,9 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 use super::depth_first::DepthFirst as ResumableSearch;
+use super::moves::{Configuration, Move};
 use super::order::OrderTrace;
-use super::search::{Move, OrderSearch, SearchState, SearchStatus};
+use super::search::{OrderSearch, SearchStatus};
 use super::slots::SlotSet;
 use crate::heap_size;
 use crate::linearizability::calls::object::StateId;
@@ -66,7 +67,7 @@ struct Candidate<B> {
     /// The priority: the moment of `config` minus the setback for the debt, and then a serial
     /// number. The highest is tried first, so without debt, the search is depth first.
     rank: (i64, u64),
-    config: SearchState<B>,
+    config: Configuration<B>,
     /// The last of the moves that led to `config`.
     path: PathEnd,
     next: Move,
@@ -123,7 +124,7 @@ impl<B: SlotSet> BestFirst<B> {
     }
 
     /// Visits a configuration, and queues its moves.
-    fn enter(&mut self, config: SearchState<B>, path: PathEnd, debt: u32) {
+    fn enter(&mut self, config: Configuration<B>, path: PathEnd, debt: u32) {
         // The search keeps the path of a complete order, and of the partial orders that a
         // counterexample shows. Rebuilding a path is slow, so do it only for those.
         if self.search.needs_path(&config) {

@@ -58,11 +58,11 @@ pub(crate) fn relaxed_search(
     ))
 }
 
-fn from_initial(object: &Object, unlimited: bool) -> SearchRules {
+fn from_initial(object: &Object, may_repeat_unknown: bool) -> SearchRules {
     SearchRules {
         starts: vec![object.initial],
         optional: Vec::new(),
-        unlimited,
+        may_repeat_unknown,
     }
 }
 

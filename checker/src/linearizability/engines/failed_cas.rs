@@ -28,44 +28,23 @@
 //! inserts `write 7` before `write 2`, and moves A there. The result is `write 1`, `write 7`, A, B,
 //! `write 2`.
 //!
-//! # Gaps and positions
-//!
-//! The *gap* g lies just before `order[g]`. It may receive one spare write, so it has two
-//! *positions* for avoiding calls: 2g before that write, and 2g + 1 after it.
-//!
-//! ```text
-//! |     gap 0     |          |     gap 1     |          |     gap 2     |
-//!   0  (spare)  1   order[0]   2  (spare)  3   order[1]   4  (spare)  5
-//! ```
+//! A *gap* is the room between two calls of the order. It has a position for avoiding calls on each
+//! side of its spare write.
+
+mod gaps;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use self::gaps::{
+    Gaps, InsertPos, after_spare, before_spare, gap_of, is_after_spare, last_gap_before,
+};
 use super::zones::NoOrder;
 use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::specification::Effect;
-
-/// The position of an avoiding call.
-type InsertPos = u32;
-
-fn before_spare(gap: u32) -> InsertPos {
-    2 * gap
-}
-
-fn after_spare(gap: u32) -> InsertPos {
-    2 * gap + 1
-}
-
-fn gap_of(position: InsertPos) -> u32 {
-    position / 2
-}
-
-fn is_after_spare(position: InsertPos) -> bool {
-    position % 2 == 1
-}
 
 /// The size in bytes of an inserted call in all lists.
 const INSERTED_BYTES: usize =
@@ -78,14 +57,7 @@ pub(super) struct CasInserter<'a> {
     calls: &'a [Call],
     /// The calls that `zones` has ordered.
     order: Vec<u32>,
-    /// For each index into `order`, the earliest completion from there on. The list is sorted.
-    earliest_ends: Vec<u32>,
-    /// For each index into `order`, the latest invocation up to there. The list is sorted.
-    latest_starts: Vec<u32>,
-    /// The value of the register in each gap, before any spare write.
-    states: Vec<StateId>,
-    /// For each gap, the next gap with another value.
-    changes: Vec<u32>,
+    gaps: Gaps,
     /// The spare writes that were not inserted. The earliest is last, so that `pop` returns it.
     spare: Vec<u32>,
     /// The spare write that was inserted in each gap.
@@ -135,15 +107,7 @@ impl<'a> CasInserter<'a> {
         order: Vec<u32>,
         mut spare: Vec<u32>,
     ) -> Option<Self> {
-        let ordered = order.iter().map(|&call| calls[call as usize]);
-        let earliest_ends = suffix_minima(ordered.clone().map(|call| call.completed).collect());
-        let latest_starts = prefix_maxima(ordered.clone().map(|call| call.invoked).collect());
-
-        let mut states = vec![object.initial];
-        for call in ordered {
-            states.push(object.step(call.class, *states.last()?)?);
-        }
-        let changes = next_changes(&states);
+        let gaps = Gaps::new(object, calls, &order)?;
 
         // Keep only the spare writes whose value no call avoids.
         let avoided = avoided_states(object, calls);
@@ -157,10 +121,7 @@ impl<'a> CasInserter<'a> {
             object,
             calls,
             order,
-            earliest_ends,
-            latest_starts,
-            states,
-            changes,
+            gaps,
             spare,
             spare_in_gap: FxHashMap::default(),
             inserted_calls: Vec::new(),
@@ -196,16 +157,7 @@ impl<'a> CasInserter<'a> {
         predecessors: &mut Predecessors,
         limiter: &mut Limiter<'_>,
     ) -> Result<InsertedCall, NoOrder> {
-        // Real time allows the gaps from `first_gap` to `last_gap`. The call just before these
-        // completed before this one began. The call just after them began after this one ended.
-        let Call {
-            invoked, completed, ..
-        } = self.calls[call as usize];
-        let first_gap = self.earliest_ends.partition_point(|&other| other < invoked) as u32;
-        let last_gap = self
-            .latest_starts
-            .partition_point(|&other| other <= completed) as u32;
-
+        let (first_gap, last_gap) = self.gaps.allowed_for(self.calls[call as usize]);
         loop {
             if !limiter.allows(|| self.inserted_calls.len() * INSERTED_BYTES) {
                 return Err(NoOrder::Undecided);
@@ -224,30 +176,33 @@ impl<'a> CasInserter<'a> {
                 return Ok(at_position(possible));
             }
 
-            // Step 2. If the call waited, the avoided value lasts until just before `possible`. A
-            // spare write fits only into the last gap with that value. In an earlier gap, it would
-            // hide the value from a read that follows.
-            let last_avoided_gap = gap_of(possible.saturating_sub(1));
-            if waited && last_avoided_gap == last_gap && self.add_spare(last_gap, call) {
+            // Step 2. A spare write fits only into the last gap with the avoided value. In an
+            // earlier gap, it would hide that value from a read that follows.
+            if waited && last_gap_before(possible) == last_gap && self.add_spare(last_gap, call) {
                 return Ok(at_position(after_spare(last_gap)));
             }
 
             let is_held_up_by_predecessor = predecessors.bound > before_spare(first_gap);
             if !is_held_up_by_predecessor {
-                // Step 4. The register has the avoided value from `first_gap` to `last_gap`, so it
-                // had it before this call began. The call `order[last_gap]` began after this one
-                // ended. That later call has seen the value if it leaves the value in place, as a
-                // read does. It has also seen the value if it is a cas, and not a plain write.
-                let is_seen_later = last_avoided_gap > last_gap || !self.is_before_write(last_gap);
-                if is_seen_later {
-                    return Err(NoOrder::Refuted(Some(call)));
-                }
-                return Err(NoOrder::Undecided);
+                return Err(self.reason_for_failure(call, last_gap, possible));
             }
 
             // Step 3.
             self.move_predecessors(predecessors)?;
         }
+    }
+
+    /// Step 4, for a call that finds the avoided value in every gap that real time allows. The
+    /// register had that value before the call began, and loses it just before `possible`.
+    fn reason_for_failure(&self, call: u32, last_gap: u32, possible: InsertPos) -> NoOrder {
+        // The call that follows `last_gap` began after this call ended. It saw the avoided value if
+        // it is a read or a cas.
+        let next_call_keeps_value = last_gap_before(possible) > last_gap;
+        let next_call_needs_value = !self.is_before_write(last_gap);
+        if next_call_keeps_value || next_call_needs_value {
+            return NoOrder::Refuted(Some(call));
+        }
+        NoOrder::Undecided
     }
 
     /// Moves all predecessors that are at the bound to an earlier position, and lowers the bound.
@@ -269,9 +224,7 @@ impl<'a> CasInserter<'a> {
     }
 
     fn bytes(&self) -> usize {
-        let ends = self.earliest_ends.capacity() + self.latest_starts.capacity();
-        let states = self.states.capacity() + self.changes.capacity();
-        (self.order.capacity() + ends + states + self.spare.capacity()) * size_of::<u32>()
+        (self.order.capacity() + self.spare.capacity()) * size_of::<u32>() + self.gaps.bytes()
     }
 
     /// Returns the first position from `from` on at which the register does not have the avoided
@@ -279,13 +232,13 @@ impl<'a> CasInserter<'a> {
     fn possible_from(&self, from: InsertPos, avoided: StateId) -> InsertPos {
         let gap = gap_of(from);
         // No call avoids the value of a spare write.
-        if is_after_spare(from) || self.states[gap as usize] != avoided {
+        if is_after_spare(from) || self.gaps.states[gap as usize] != avoided {
             return from;
         }
 
         // The call waits for the next change, or for a spare write that was inserted just before
         // it.
-        let changed_gap = self.changes[gap as usize];
+        let changed_gap = self.gaps.changes[gap as usize];
         if self.spare_in_gap.contains_key(&(changed_gap - 1)) {
             return after_spare(changed_gap - 1);
         }
@@ -300,10 +253,15 @@ impl<'a> CasInserter<'a> {
             position,
             waited,
         } = self.inserted_calls[index];
-        if !waited || is_after_spare(position) || !self.add_spare(gap_of(position) - 1, call) {
+        if !waited || is_after_spare(position) {
             return false;
         }
-        self.inserted_calls[index].position -= 1;
+
+        let previous_gap = gap_of(position) - 1;
+        if !self.add_spare(previous_gap, call) {
+            return false;
+        }
+        self.inserted_calls[index].position = after_spare(previous_gap);
         true
     }
 
@@ -356,33 +314,6 @@ impl<'a> CasInserter<'a> {
         }
         whole
     }
-}
-
-/// Replaces each number by the smallest one from there on.
-fn suffix_minima(mut numbers: Vec<u32>) -> Vec<u32> {
-    for index in (1..numbers.len()).rev() {
-        numbers[index - 1] = numbers[index - 1].min(numbers[index]);
-    }
-    numbers
-}
-
-/// Replaces each number by the largest one up to there.
-fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
-    for index in 1..numbers.len() {
-        numbers[index] = numbers[index].max(numbers[index - 1]);
-    }
-    numbers
-}
-
-/// Returns, for each gap, the next gap with another state, or the number of gaps if there is none.
-fn next_changes(states: &[StateId]) -> Vec<u32> {
-    let mut changes: Vec<u32> = (1..=states.len() as u32).collect();
-    for index in (1..states.len()).rev() {
-        if states[index - 1] == states[index] {
-            changes[index - 1] = changes[index];
-        }
-    }
-    changes
 }
 
 fn avoided_states(object: &Object, calls: &[Call]) -> FxHashSet<StateId> {

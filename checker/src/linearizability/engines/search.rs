@@ -1,44 +1,33 @@
 //! The general search for a linearizable order of one object's calls: depth first, and each call as
-//! late as possible. This file has the backtracking. The module `moves` adds the methods that list
-//! and apply the decisions, and explains each of the rules below.
+//! late as possible. This is the search of Wing and Gong, with Lowe's just-in-time rule and his set
+//! of visited configurations. The set contains no fingerprints, because a collision could refute a
+//! correct history.
 //!
-//! The search walks through the *moments*, the invocations and completions of the calls. A call
-//! is *open* between its two moments. The search stops only at a completion whose call is not yet
-//! *placed* in the order. There it makes a *move*, such as to place that call, or another one
-//! first. It then *settles*: it advances as far as it can without another decision. The result is a
-//! *configuration* (`SearchState`). Its size depends on the number of concurrent calls, not on the
-//! length of the history.
+//! The search walks through the *moments*: the invocations and completions of the calls. It stops
+//! only at a completion whose call is not yet in the order. There it makes a *move*, such as to put
+//! that call next, or another one first. It then *settles*: it advances as far as it can without
+//! another decision. The result is a `Configuration`.
 //!
-//! A call *sees* a state if it depends on it, as a read or a cas does. Of the orders that look the
-//! same to all clients, only one is tried:
+//! For example, `write 1` and `read -> 1` overlap, and the read completes first. At that
+//! completion, the move is to put the write next. Settling adds the read, and passes both
+//! completions.
 //!
-//! - A read that is possible now is placed now. Later, it could only be in the way.
-//! - When a write is placed, every other open write could have taken effect just before it, unseen.
-//!   These writes become *skippable*: they may still be placed until they complete, but need not.
-//! - A write is placed early, or although it is skippable, only if the next call sees its value.
-//! - Calls with unknown outcome stay open forever, and need never be placed. Equal ones are
-//!   interchangeable, so they are only counted.
-//! - Among equal calls, the one that completes first is placed first.
-//! - All states that no later call can see, directly or after appends, are equivalent.
-//!
-//! For example, `write 1` and `write 2` overlap and complete in this order, and a later read
-//! returns 1. At the first completion, `write 1` is placed, and `write 2` becomes skippable. It is
-//! skipped when it completes, and the read is possible. The order is `write 2`, `write 1`, `read`.
-//!
-//! A *user's model* is a specification that is supplied at run time. One of its steps may have
-//! several possible results, and the next move then chooses one.
-//!
-//! This is the search of Wing and Gong with Lowe's set of visited configurations and just-in-time
-//! rule. The set contains no fingerprints, because a collision could refute a correct history.
+//! This file has the backtracking, and [`super::moves`] lists and applies the moves.
+//! [`super::best_first`] tries the same moves in another sequence, and uses the `pub(super)`
+//! methods here.
 //!
 //! The cost grows with the number of concurrent calls: exponentially in the worst case, but hardly
 //! if every value is written once. The worst case is many clients with few values and cas.
+
+mod deepest;
 
 use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
+use self::deepest::DeepestPoint;
 use super::depth_first::DepthFirst;
+use super::moves::{Configuration, Move, WantedStates};
 use super::order::OrderTrace;
 use super::pending_set::{UsedSet, UsedSets};
 use super::slots::SlotSet;
@@ -73,10 +62,10 @@ pub(crate) struct OrderSearch<B> {
     pub(super) timeline: Arc<Timeline>,
     /// The current moment, with the calls that are open at it.
     pub(super) cursor: TimeCursor<B>,
-    /// The table that gives meaning to `SearchState::used`.
+    /// The table that gives meaning to `Configuration::used`.
     pub(super) used_sets: UsedSets,
     /// The visited configurations. Their successors have been tried, or will be.
-    visited: FxHashSet<SearchState<B>>,
+    visited: FxHashSet<Configuration<B>>,
     /// The configurations with untried moves.
     frames: Vec<SearchFrame<B>>,
     /// The moves to the current configuration.
@@ -87,90 +76,32 @@ pub(crate) struct OrderSearch<B> {
     pub(super) wanted: WantedStates,
     pub(super) candidates: Vec<u32>,
     pub(super) progress: SearchStatus,
-    /// The variant of the search: its start states, and the calls that it may skip or repeat.
+    /// The variant of the search. To check a span of a history, it may have several start states,
+    /// and optional calls. To refute a history quickly, it may repeat calls with unknown outcome.
     pub(super) rules: SearchRules,
-    /// True if the steps come from a user's model. Such steps are slow, and can have several
-    /// results.
+    /// True if the steps come from a *user's model*: a specification that is supplied at run time.
+    /// Such steps are slow, and can have several results.
     pub(super) is_model: bool,
     /// The first completion whose call needs a state that no earlier call produces. No order can
-    /// get past it.
+    /// get past it. The search still runs up to there, because an earlier completion may have no
+    /// order either, and a counterexample shows the first.
     dead_end: Option<u32>,
-    /// The *watched* completion, at which a counterexample is to show the longest partial orders.
-    /// The paths are kept only there, because copying them at every completion would take quadratic
-    /// time.
-    watch: Option<u32>,
     pub(super) furthest: DeepestPoint,
-}
-
-/// A configuration: everything about the order so far that matters for the rest of the search.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct SearchState<B> {
-    /// The open calls that are in the order.
-    pub(super) placed: B,
-    /// The open calls that may complete without being placed.
-    pub(super) skippable: B,
-    /// The moment of the next completion that the order does not explain yet.
-    pub(super) at: u32,
-    /// The number of placed calls with unknown outcome, for each *kind* of interchangeable calls.
-    pub(super) used: UsedSet,
-    /// The state of the object.
-    pub(super) state: StateId,
-    /// True if the last call was placed only so that another can see its state. No write may follow
-    /// until one has.
-    pub(super) must_be_seen: bool,
 }
 
 /// A configuration on the backtracking stack, with the lengths that `path` and `moves` had when it
 /// was entered.
 struct SearchFrame<B> {
-    config: SearchState<B>,
+    config: Configuration<B>,
     depth: u32,
     moves_from: u32,
 }
 
-/// A decision of the search.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Move {
-    /// Place this call next.
-    Place(u32),
-    /// Place a call of this kind with unknown outcome next.
-    Use(u32),
-    /// Skip the skippable call that completes here.
-    Pass,
-    /// Continue with this result, one of several that the last step has.
-    Choose(StateId),
-}
-
-/// The furthest point that any partial order has reached.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DeepestPoint {
-    /// The completion that no order has explained so far.
-    pub(crate) moment: u32,
-    /// The possible states at that completion. For the watched completion, each has the longest
-    /// sequence of moves that reaches it.
-    pub(crate) states: Vec<(StateId, Vec<Move>)>,
-}
-
 /// A configuration with at most one move is remembered only if its moment is a multiple of this.
-/// With `unlimited`, every configuration is remembered.
 const CACHE_EVERY: u32 = 4;
 
-/// The number of states that are kept to explain a refutation.
-const STATES_SHOWN: usize = 8;
-
-/// The states that unplaced open calls wait for. A write is placed early only if it leads to one.
-#[derive(Default)]
-pub(super) struct WantedStates {
-    /// The states that reads and cas need.
-    pub(super) states: Vec<StateId>,
-    /// True if a call waits for any state except the current one, as a failed cas does.
-    pub(super) wants_change: bool,
-    /// True if any state may help, because it is not known which states some call needs.
-    pub(super) wants_any: bool,
-}
-
 impl<B: SlotSet> OrderSearch<B> {
-    /// Prepares a search, which keeps the longest orders that reach the completion `watch`.
+    /// Prepares a search, which keeps the longest partial orders that reach the completion `watch`.
     pub(crate) fn new(
         object: Arc<Object>,
         timeline: Arc<Timeline>,
@@ -190,8 +121,7 @@ impl<B: SlotSet> OrderSearch<B> {
             dead_end: timeline.find_dead_end(&object, &rules),
             rules,
             is_model: object.steps.is_model(),
-            watch,
-            furthest: DeepestPoint::default(),
+            furthest: DeepestPoint::new(watch),
             object,
             timeline,
         }
@@ -211,7 +141,7 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Returns the configuration at the first decision, starting from `state`.
-    pub(super) fn settled_start(&mut self, state: StateId) -> SearchState<B> {
+    pub(super) fn settled_start(&mut self, state: StateId) -> Configuration<B> {
         self.cursor.go_to(&self.timeline, 0);
         let mut config = self.start(state);
         self.settle(&mut config, &mut OrderTrace::default());
@@ -232,8 +162,8 @@ impl<B: SlotSet> OrderSearch<B> {
         order.into_calls()
     }
 
-    fn start(&self, state: StateId) -> SearchState<B> {
-        SearchState {
+    fn start(&self, state: StateId) -> Configuration<B> {
+        Configuration {
             placed: B::empty(self.timeline.slots),
             skippable: B::empty(self.timeline.slots),
             at: 0,
@@ -272,17 +202,17 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Returns true if `config` has not been visited. The cursor must be at `config`.
-    pub(super) fn is_new(&self, config: &SearchState<B>) -> bool {
+    pub(super) fn is_new(&self, config: &Configuration<B>) -> bool {
         self.is_at_end() || !self.visited.contains(&self.normalize(config))
     }
 
     /// Returns whether [`OrderSearch::visit`] would keep the path to this configuration.
-    pub(super) fn needs_path(&self, config: &SearchState<B>) -> bool {
-        self.is_at_end() || Some(config.at) == self.watch
+    pub(super) fn needs_path(&self, config: &Configuration<B>) -> bool {
+        self.is_at_end() || self.furthest.is_watched(config.at)
     }
 
     /// Visits a configuration, and keeps it for backtracking if it has any moves.
-    fn enter(&mut self, config: SearchState<B>) {
+    fn enter(&mut self, config: Configuration<B>) {
         let moves_from = self.moves.len();
         self.visit(&config);
         if self.moves.len() > moves_from {
@@ -295,10 +225,10 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Records a new configuration, and lists its moves unless it ends the search.
-    pub(super) fn visit(&mut self, config: &SearchState<B>) {
+    pub(super) fn visit(&mut self, config: &Configuration<B>) {
         // A state that stands for several results of a step cannot be shown in a counterexample.
         if self.unchosen_results(config).is_empty() {
-            self.update_furthest(config);
+            self.furthest.record(config.at, config.state, &self.path);
         }
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
@@ -306,6 +236,7 @@ impl<B: SlotSet> OrderSearch<B> {
             self.visited = FxHashSet::default();
             return;
         }
+        // No other order can get further than this one, so none needs to be tried.
         if Some(config.at) == self.dead_end {
             self.progress = SearchStatus::Refuted;
             return;
@@ -315,52 +246,21 @@ impl<B: SlotSet> OrderSearch<B> {
         self.list_moves(config);
         let has_choice = self.moves.len() - moves_from > 1;
         // To save memory, most configurations without a choice are not remembered. A second visit
-        // then repeats only a few forced moves, before it meets a configuration that was. With
-        // `unlimited`, the search may use a call of unknown outcome repeatedly, so its moves can go
-        // in a circle. It must then remember every configuration.
-        if has_choice || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
+        // then repeats only a few forced moves, before it meets a configuration that was. But a
+        // search that repeats calls can go in a circle, so it must remember every configuration.
+        if has_choice || self.rules.may_repeat_unknown || config.at.is_multiple_of(CACHE_EVERY) {
             self.visited.insert(self.normalize(config));
         }
     }
 
     /// Replaces a state that no later call can see with the placeholder `UNNAMED`, so that such
     /// configurations compare equal.
-    fn normalize(&self, config: &SearchState<B>) -> SearchState<B> {
+    fn normalize(&self, config: &Configuration<B>) -> Configuration<B> {
         let mut normal = config.clone();
         if !self.is_seen_from(normal.state, normal.at) {
             normal.state = UNNAMED;
         }
         normal
-    }
-
-    /// Records a configuration if it gets at least as far as all earlier ones.
-    fn update_furthest(&mut self, config: &SearchState<B>) {
-        let SearchState { at, state, .. } = *config;
-        let DeepestPoint { moment, states } = &mut self.furthest;
-        if at > *moment {
-            *moment = at;
-            states.clear();
-        }
-        if at < *moment {
-            return;
-        }
-
-        let known = states.iter().position(|(known, _)| *known == state);
-        if known.is_none() && states.len() < STATES_SHOWN {
-            states.push((state, Vec::new()));
-        }
-
-        // Keep the longest path to this state, but only at the watched completion. A new state is
-        // the last entry, unless the list was full. The comparison with `kept_state` catches that
-        // case.
-        let place = known.unwrap_or(states.len() - 1);
-        if Some(at) == self.watch
-            && let (kept_state, kept_path) = &mut states[place]
-            && *kept_state == state
-            && self.path.len() > kept_path.len()
-        {
-            kept_path.clone_from(&self.path);
-        }
     }
 }
 
@@ -368,7 +268,7 @@ impl<B: SlotSet> DepthFirst for OrderSearch<B> {
     fn bytes(&self) -> usize {
         // Each configuration has two sets of slots.
         let bytes_of_sets = 2 * self.cursor.open.heap_bytes();
-        heap_size::table::<SearchState<B>>(self.visited.capacity(), self.visited.len())
+        heap_size::table::<Configuration<B>>(self.visited.capacity(), self.visited.len())
             + (self.visited.len() + self.frames.len()) * bytes_of_sets
             + heap_size::list(&self.frames)
             + heap_size::list(&self.path)

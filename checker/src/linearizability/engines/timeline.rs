@@ -29,7 +29,8 @@ use std::collections::BinaryHeap;
 
 use super::pending_ops::PendingOps;
 use super::slots::SlotSet;
-use crate::linearizability::calls::object::{Call, NEVER, Object, PrefixStates, StateId, UNNAMED};
+use crate::linearizability::calls::append_prefixes::PrefixStates;
+use crate::linearizability::calls::object::{Call, NEVER, Object, StateId, UNNAMED};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 use crate::specification::{Effect, Visibility};
@@ -72,7 +73,7 @@ pub(crate) struct SearchRules {
     /// This allows more orders than the history does, so only a refutation is conclusive. In
     /// return, the search need not track which of these calls it has used, so it has far fewer
     /// cases to tell apart.
-    pub(crate) unlimited: bool,
+    pub(crate) may_repeat_unknown: bool,
 }
 
 /// The moment at which a call ends, and the slot that it holds until then.
@@ -163,7 +164,7 @@ impl Timeline {
     fn last_moment(&self, until: &[u32], state: StateId) -> u32 {
         // The prefix of a string matters as long as the whole string does.
         let of_whole_string = || {
-            let (_base, string) = self.prefixes.0[self.prefixes.position(state)?];
+            let string = self.prefixes.owner(state)?;
             until.get(string as usize)
         };
         *until
@@ -318,11 +319,13 @@ impl Timeline {
         }
 
         // `propagate` raises the entry of each state to those of the states that appends can turn
-        // it into. It returns the object's map of prefixes, which is the same for both lists.
+        // it into.
+        object.steps.propagate(&mut self.avoided_until);
+        object.steps.propagate(&mut self.seen_until);
+
         // `None` means that the object does not know where appends lead, so every state matters
         // until the last append.
-        object.steps.propagate(&mut self.avoided_until);
-        match object.steps.propagate(&mut self.seen_until) {
+        match object.steps.prefix_states() {
             Some(prefixes) => self.prefixes = prefixes,
             None => self.any_seen_until = self.any_seen_until.max(appends_until),
         }

@@ -26,7 +26,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tribunal_histories::Value;
 
-use super::{CheckContext, Doubt, KeySteps, POSSIBLE_MAX};
+use super::{CheckContext, CheckMode, Doubt, KeySteps, POSSIBLE_MAX};
 use crate::model::class_key::{Answer, ClassKey};
 use crate::model::describe::EVERY_STATE;
 use crate::model::guesses::{Guesses, KeyValues, Question, part_at};
@@ -185,8 +185,11 @@ impl KeySteps {
     /// Returns the guesses for the part at `path`. `None` if that part is a list or an object, or
     /// if the history is still being recorded, so that the value may not have been seen yet.
     fn guesses(&self, step: &Step, path: &[Value]) -> Option<Arc<Guesses>> {
-        let CheckContext { model, samples, .. } = &*self.context;
-        let samples = samples.as_ref()?.of(step.call.operation);
+        let CheckContext { model, mode, .. } = &*self.context;
+        let CheckMode::Recorded { samples } = mode else {
+            return None;
+        };
+        let samples = samples.of(step.call.operation);
         let values = self
             .values
             .get_or_init(|| KeyValues::collect(&self.classes, model));

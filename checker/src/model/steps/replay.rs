@@ -10,7 +10,7 @@
 use rustc_hash::FxHashSet;
 
 use super::KeySteps;
-use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
+use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId, UserModel};
 
 /// The maximum number of possible states that a replay carries along at once.
 const REPLAYED_MAX: usize = 64;

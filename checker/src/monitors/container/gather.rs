@@ -18,9 +18,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Blame, Contents, EmptyRead, Failure, ItemOp, Lifespan, OP_BYTES, PeekOp};
+use super::{Contents, EmptyRead, Fate, ItemOp, Lifespan, OP_BYTES, PeekOp};
 use crate::linearizability::limiter::Limiter;
-use crate::monitors::{Interval, NEVER, NONE, TimedOp, check_limit};
+use crate::monitors::{Blame, Failure, Interval, NEVER, NONE, TimedOp, check_limit};
 use crate::sort::sort_by_u64;
 
 impl Contents {
@@ -81,15 +81,11 @@ impl Contents {
             }
             (ItemOp::Take(Some(value)), Some(_)) => {
                 let lifespan = lifespans.of_seen_value(value, operation, intervals)?;
-                if lifespan.is_taken() {
-                    return Err(Failure::Refuted(vec![
-                        lifespan.put,
-                        lifespan.take,
-                        operation,
-                    ]));
+                if let Fate::TakenBy(first_take) = lifespan.fate {
+                    return Err(Failure::Refuted(vec![lifespan.put, first_take, operation]));
                 }
                 lifespan.record_sighting(operation, interval);
-                lifespan.take = operation;
+                lifespan.fate = Fate::TakenBy(operation);
                 lifespan.take_until = until;
             }
             (ItemOp::Peek(Some(value)), Some(_)) => {
@@ -117,12 +113,14 @@ impl Contents {
                 return Err(vec![lifespan.put, lifespan.seen_by]);
             }
             // The take ended before another operation on the value began.
-            if lifespan.take_until < lifespan.take_from {
-                return Err(vec![lifespan.put, lifespan.take, lifespan.take_from_by]);
+            if let Fate::TakenBy(take) = lifespan.fate
+                && lifespan.take_until < lifespan.take_from
+            {
+                return Err(vec![lifespan.put, take, lifespan.take_from_by]);
             }
 
             lifespan.put_until = lifespan.put_until.min(lifespan.seen);
-            if !lifespan.is_taken() {
+            if lifespan.fate == Fate::Stays {
                 lifespan.take_from = NEVER;
             }
         }
@@ -188,7 +186,7 @@ impl Lifespans {
             put,
             put_from: interval.from(),
             put_until: interval.until(),
-            take: NONE,
+            fate: Fate::Stays,
             take_until: NEVER,
             seen: NEVER,
             seen_by: NONE,

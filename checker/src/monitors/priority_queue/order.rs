@@ -1,12 +1,12 @@
 //! Builds the order of a priority queue's operations from the moments of its polls and peeks.
 //!
-//! A *moment* is a position among all invocations and completions. The parent module has chosen one
-//! for each poll and peek. The value with the lowest *rank* has the highest priority, and is polled
-//! first.
+//! A *moment* is a position among all invocations and completions. The module `times` has chosen
+//! one for each poll and peek. The value with the lowest *rank* has the highest priority, and is
+//! polled first.
 
 use std::cmp::Reverse;
 
-use super::ValueTimes;
+use super::times::ValueTimes;
 use crate::monitors::container::Lifespan;
 use crate::monitors::{NEVER, Time, TimedOp};
 
@@ -85,7 +85,9 @@ fn add_events(value: &Lifespan, times: &ValueTimes, rank: u32, events: &mut Vec<
     }
 
     events.push(event(inserted, OpKind::Insert, value.put));
-    if times.poll < NEVER {
-        events.push(event(times.poll, OpKind::Poll, value.take));
+    if times.poll < NEVER
+        && let Some(take) = value.take()
+    {
+        events.push(event(times.poll, OpKind::Poll, take));
     }
 }

@@ -1,4 +1,4 @@
-//! Derives the edges of the dependency graph from the versions of each key.
+//! Derives the certain edges of the dependency graph from the versions of each key.
 //!
 //! For example, T1 appends 1 to a list, T2 appends 2, T3 reads `[1]`, and T4 reads `[1, 2]`:
 //!
@@ -8,31 +8,24 @@
 //! T3 --rw--> T2    T3 missed the next version
 //! ```
 //!
-//! If several writes follow a version in an unknown order, each of its n readers precedes each of
-//! the m writers. A *junction*, a vertex that is no transaction, turns these n × m edges into n +
-//! m. An `ON` edge continues the edge that entered the junction:
+//! In Adya's graph, a `ww` or `rw` edge leads to the *next* version. Here that version may be
+//! unknown, so an edge may lead to any later version. Such an edge stands for the direct edge and
+//! some further `ww` edges. These add no `rw` edge, so a forbidden cycle remains forbidden.
 //!
-//! ```text
-//! reader --rw--\            /--on--> writer
-//!               junction ---
-//! reader --rw--/            \--on--> writer
-//! ```
+//! If many writes follow a version in an unknown order, `junctions` bundles the edges to them.
 //!
-//! `relate_all` adds the edges that are certain. It calls `relate_list` or `relate_register` for
-//! each key, and these leave the junctions to `precede`. `relate_guessed` adds a guess for the
-//! unknown orders too.
-//!
-//! Each end of an edge is a `TxnOp`: a transaction, and the `place` (index in the history) of the
-//! read or write that causes the edge, or `NOWHERE`. Only *sound* reads give edges: those whose
-//! version is known and possible. A transaction *took effect* if it committed, or if its outcome is
-//! unknown and one of its writes was read.
+//! A *version* is an index into `writes`, or `INITIAL` (`u32::MAX`). Each end of an edge is a
+//! `TxnOp`: a transaction, and the `place` (index in the history) of the read or write that causes
+//! the edge. Only *sound* reads, whose version is known and possible, give edges.
 
-use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
+mod junctions;
+
+use super::{INITIAL, KeyRead, TxnOp, VersionIndex, txn_of};
 use crate::sort::sort_by_u64;
 use crate::transactions::graph::{
-    BareGraph, EdgeMask, EdgeSink, NOWHERE, ON, RW, SO, TxnGraph, UW, WR, WW, relate_by_time,
+    BareGraph, EdgeMask, EdgeSink, NOWHERE, RW, SO, TxnGraph, WR, WW, relate_by_time,
 };
-use crate::transactions::level::{ExtraOrder, Level};
+use crate::transactions::level::ExtraOrder;
 
 impl VersionIndex<'_> {
     /// Builds the dependency graph. `keeps_to` says whether it gets edges for session order or real
@@ -45,61 +38,6 @@ impl VersionIndex<'_> {
     /// cause them.
     pub(in super::super) fn outline(&self, keeps_to: ExtraOrder) -> BareGraph {
         EdgeSink::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
-    }
-
-    /// Adds all edges, and guesses that versions of unknown order follow real time, as they do in
-    /// most stores. If this graph has no forbidden cycle, the level holds, and no search is needed.
-    ///
-    /// The version of every read must be known, which may not be the case if a value was written
-    /// twice.
-    pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut EdgeSink) {
-        self.relate_all(level.keeps_to, sink);
-        let keys = 0..self.all.keys.len() as u32;
-        for key in keys.filter(|&key| self.is_unordered(key, level)) {
-            self.relate_by_guess(key, sink);
-        }
-    }
-
-    /// Orders the writers of a key whose order is unknown by the time of their commits.
-    fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
-        let is_list = self.all.is_list(key);
-        // Reads show the order of a list's appends, so guess only for those that were never read.
-        // For a register, guess for each transaction's last write to it (`is_final`).
-        let mut writers = self.writers(key, &|write| {
-            if is_list {
-                !write.is_read
-            } else {
-                write.is_final
-            }
-        });
-        sort_by_u64(&mut writers, |&(txn, _)| {
-            let txn = &self.all.txns[txn as usize];
-            crate::transactions::commit_event(txn).unwrap_or(txn.invoked)
-        });
-        for pair in writers.windows(2) {
-            sink.add(WW, pair[0], pair[1]);
-        }
-        if is_list {
-            return;
-        }
-
-        // Each read of a register missed the version that is guessed to be next. Reads of the
-        // initial version already precede all writers, by `relate_register`.
-        // `ranks` maps each writing transaction to its index in `writers`.
-        let mut ranks: Vec<(u32, usize)> = writers.iter().map(txn_of).zip(0..).collect();
-        ranks.sort_unstable();
-        let reads = self.reads[self.reads_of(key)].iter();
-        for read in reads.filter(|read| read.is_sound && read.version != INITIAL) {
-            let writer = self.writes[read.version as usize].txn;
-            let entry = ranks.binary_search_by_key(&writer, |&(txn, _)| txn);
-            let next = entry.ok().and_then(|at| {
-                let (_, rank) = ranks[at];
-                writers.get(rank + 1)
-            });
-            if let Some(&next) = next {
-                sink.add(RW, (read.txn, read.place), next);
-            }
-        }
     }
 
     /// Adds the edges of all keys, and the session and real-time edges that `keeps_to` asks for.
@@ -189,8 +127,7 @@ impl VersionIndex<'_> {
             let writers = updating.filter_map(|read| self.final_write(key, read.txn));
             let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
             writers.dedup_by_key(|&mut (txn, _)| txn);
-            // A single such write needs no junction. Other writes may lie between the version and
-            // that write, but the edges only say that it comes later.
+            // A single such write needs no junction.
             if let [writer] = writers[..] {
                 self.add_edge(sink, WW, version, writer);
                 for &reader in &readers {
@@ -209,112 +146,14 @@ impl VersionIndex<'_> {
         }
     }
 
+    /// Returns true if the transaction committed, or if its outcome is unknown and it was read.
     fn has_effect(&self, op: &TxnOp) -> bool {
         self.took_effect[txn_of(op) as usize]
     }
 
-    /// Puts the `write` and the `reads` of a version before all `later` writes, which follow the
-    /// version in an unknown order. `write` is `None` for the initial version. Both lists are
-    /// sorted by transaction.
-    ///
-    /// Say that T1 and T2 read the version, and T2 and T3 write later. T1 precedes T2 and T3,
-    /// through one junction. T2 is an *updater*: a reader that is also a later writer. It must
-    /// precede T3 but not itself, so `precede_as_updaters` gives it other edges.
-    fn precede(&self, sink: &mut EdgeSink, write: Option<TxnOp>, reads: &[TxnOp], later: &[TxnOp]) {
-        if later.is_empty() {
-            return;
-        }
-
-        // The junction leads to all later writers. So a transaction that is one of them must not
-        // enter it, or it would precede itself.
-        let is_later_writer = |op: &TxnOp| later.binary_search_by_key(&txn_of(op), txn_of).is_ok();
-        let junction = sink.add_junction();
-        match write.filter(|op| self.has_effect(op)) {
-            // The version's writer wrote the key again, and so is a later writer itself. Give it
-            // direct edges to the others.
-            Some(write) if is_later_writer(&write) => {
-                let others = later.iter().filter(|other| txn_of(other) != txn_of(&write));
-                others.for_each(|&other| sink.add(WW, write, other));
-            }
-            Some(write) => sink.add(WW, write, junction),
-            None => {}
-        }
-
-        let (mut updaters, readers): (Vec<TxnOp>, Vec<TxnOp>) =
-            reads.iter().partition(|op| is_later_writer(op));
-        updaters.dedup_by_key(|&mut (txn, _)| txn);
-        for op in readers {
-            sink.add(RW, op, junction);
-        }
-        for &writer in later {
-            sink.add(ON, junction, writer);
-        }
-        self.precede_as_updaters(sink, &updaters, later);
+    /// Returns the micro-operation that wrote a version.
+    fn write_op(&self, version: u32) -> TxnOp {
+        let write = &self.writes[version as usize];
+        (write.txn, write.place)
     }
-
-    /// Puts the `updaters` before all other `later` writers, through junctions of their own.
-    fn precede_as_updaters(&self, sink: &mut EdgeSink, updaters: &[TxnOp], later: &[TxnOp]) {
-        if updaters.is_empty() {
-            return;
-        }
-        if updaters.len() > 1 {
-            self.precede_each_other(sink, updaters, later);
-        }
-
-        // This junction leads to the later writers that are not updaters.
-        let junction = sink.add_junction();
-        for &op in updaters {
-            sink.add(RW, op, junction);
-        }
-        // Suppose that another transaction wrote the key between a single updater's read and its
-        // write. That would be a lost update. So at levels that forbid those, the updater wrote
-        // first. `UW` is a write-write edge that counts only at these levels.
-        if let [(txn, _)] = updaters
-            && let Ok(write) = later.binary_search_by_key(txn, txn_of)
-        {
-            sink.add(UW, later[write], junction);
-        }
-        for writer in later {
-            if updaters
-                .binary_search_by_key(&txn_of(writer), txn_of)
-                .is_err()
-            {
-                sink.add(ON, junction, *writer);
-            }
-        }
-    }
-
-    /// Puts the read of each updater before the writes of all other updaters. One chain of
-    /// junctions in each direction keeps the number of edges linear. This is the forward chain for
-    /// the updaters A, B and C. Each read reaches the writes to its left, and never its own:
-    ///
-    /// ```text
-    /// read of B         read of C
-    ///     | rw              | rw
-    /// junction <--on--- junction <--on--- junction
-    ///     | on              | on              | on
-    /// write of A        write of B        write of C
-    /// ```
-    fn precede_each_other(&self, sink: &mut EdgeSink, updaters: &[TxnOp], later: &[TxnOp]) {
-        let write_of = |txn: u32| later[later.partition_point(|op| txn_of(op) < txn)];
-        for is_forward in [true, false] {
-            // The junction that leads to all transactions visited so far in this direction.
-            let mut chain: Option<TxnOp> = None;
-            for forward in 0..updaters.len() {
-                let backward = updaters.len() - 1 - forward;
-                let reader = updaters[if is_forward { forward } else { backward }];
-                let next = sink.add_junction();
-                if let Some(chain) = chain {
-                    sink.add(RW, reader, chain);
-                    sink.add(ON, next, chain);
-                }
-                sink.add(ON, next, write_of(txn_of(&reader)));
-                chain = Some(next);
-            }
-        }
-    }
-}
-
-fn txn_of(&(txn, _): &TxnOp) -> u32 {
-    txn
 }

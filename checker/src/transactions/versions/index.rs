@@ -17,7 +17,7 @@ use tribunal_histories::Nil;
 use tribunal_histories::transactions::atoms::Atom;
 use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions, TxnOutcome};
 
-use super::{INITIAL, KeyRead, KeyVersions, KeyWrite, UNREAD, VersionIndex};
+use super::{INITIAL, KeyRead, KeyVersions, KeyWrite, NO_POSITION, VersionIndex};
 use crate::sort::bucket_sort;
 use crate::transactions::anomaly::{Anomaly, AnomalyList};
 
@@ -45,15 +45,15 @@ impl<'a> VersionIndex<'a> {
         let all = self.all;
         let writes = (0..all.txns.len() as u32).flat_map(|txn| {
             let places = all.micros_of(txn).filter(|&place| all.is_write(place));
-            // The last four fields are provisional. `ordinal` and `is_final` are set below.
-            // `position` (for a list, the element's index in it) and `is_read` are set by `lists`
-            // and `registers`.
+            // The last four fields are provisional. `earlier_own_writes` and `is_final` are set
+            // below. `position` (for a list, the element's index in it) and `is_read` are set by
+            // `lists` and `registers`.
             places.map(move |place| {
                 let write = KeyWrite {
                     txn,
                     place,
-                    ordinal: 0,
-                    position: UNREAD,
+                    earlier_own_writes: 0,
+                    position: NO_POSITION,
                     is_final: true,
                     is_read: false,
                 };
@@ -63,13 +63,14 @@ impl<'a> VersionIndex<'a> {
         let (begins, mut writes) = bucket_sort(all.keys.len(), writes);
 
         // The sort is stable, so the writes of a transaction to a key are adjacent and in order.
-        // Number them from 0 in `ordinal`, and mark the last.
+        // Number them from 0 in `earlier_own_writes`, and mark the last.
         for range in begins.windows(2) {
             let of_key = &mut writes[range[0] as usize..range[1] as usize];
             for of_txn in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
                 let count = of_txn.len() as u32;
-                for (ordinal, write) in (0..).zip(of_txn) {
-                    (write.ordinal, write.is_final) = (ordinal, ordinal + 1 == count);
+                for (earlier_own_writes, write) in (0..).zip(of_txn) {
+                    (write.earlier_own_writes, write.is_final) =
+                        (earlier_own_writes, earlier_own_writes + 1 == count);
                 }
             }
         }
@@ -114,7 +115,7 @@ impl<'a> VersionIndex<'a> {
                     let value = if all.is_list(key) {
                         value
                     } else {
-                        self.value(place)
+                        self.register_value(place)
                     };
                     by_key.entry(key).or_default().written.push(value);
                     continue;
@@ -167,7 +168,7 @@ impl<'a> VersionIndex<'a> {
         if !self.all.is_list(key) {
             return match written.last() {
                 None => ReadView::Others { length: 1 },
-                Some(&own) if self.value(place) == own => ReadView::OwnWrite,
+                Some(&own) if self.register_value(place) == own => ReadView::OwnWrite,
                 Some(_) => ReadView::Contradiction,
             };
         }
@@ -209,7 +210,7 @@ impl<'a> VersionIndex<'a> {
         } else if self.all.is_list(one.key) {
             self.list_seen(one) == self.list_seen(other)
         } else {
-            self.value(one.place) == self.value(other.place)
+            self.register_value(one.place) == self.register_value(other.place)
         }
     }
 

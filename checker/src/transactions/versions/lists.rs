@@ -17,9 +17,10 @@
 //! An anomaly comes with a list of transactions, `named`. Its message calls them T1 and T2.
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
-use tribunal_histories::transactions::TxnOutcome;
+use tribunal_histories::transactions::atoms::Atom;
+use tribunal_histories::transactions::{MicroEffect, TxnOutcome};
 
-use super::{ByValue, INITIAL, KeyRead, UNREAD, VersionIndex, show_write};
+use super::{INITIAL, KeyRead, KeyWrite, NO_POSITION, VersionIndex, WriteByValue, show_write};
 use crate::transactions::DuplicateAppend;
 use crate::transactions::anomaly::Anomaly;
 
@@ -49,9 +50,9 @@ impl VersionIndex<'_> {
     }
 
     /// Maps each element of a list to its append. Fails if a value is appended twice.
-    fn appends_by_value(&self, key: u32) -> Result<ByValue, DuplicateAppend> {
+    fn appends_by_value(&self, key: u32) -> Result<WriteByValue, DuplicateAppend> {
         let range = self.writes_of(key);
-        let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
+        let mut by_value = WriteByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for append in range {
             let write = &self.writes[append];
             let value = self.appended(write.place);
@@ -64,7 +65,7 @@ impl VersionIndex<'_> {
     }
 
     /// Reports the reads that are not a prefix of the longest one.
-    fn find_forks(&mut self, longest: &KeyRead, by_value: &ByValue) {
+    fn find_forks(&mut self, longest: &KeyRead, by_value: &WriteByValue) {
         let longest_list = self.list_seen(longest);
         for index in self.reads_of(longest.key) {
             let read = self.reads[index];
@@ -109,7 +110,7 @@ impl VersionIndex<'_> {
         let own_appends = writes[first..].iter().take_while(|it| it.txn == read.txn);
         let mut own_appends = (range.start + first..).zip(own_appends);
         let (append, _) =
-            own_appends.find(|(_, it)| it.position != UNREAD && it.position < read.length)?;
+            own_appends.find(|(_, it)| it.position != NO_POSITION && it.position < read.length)?;
         Some(append as u32)
     }
 
@@ -118,7 +119,7 @@ impl VersionIndex<'_> {
     /// - Nobody appended the element, or the list has it twice.
     /// - Its transaction was aborted.
     /// - The earlier appends of its transaction do not all precede it.
-    fn check_appends_in(&mut self, read: &KeyRead, by_value: &ByValue) -> Vec<u32> {
+    fn check_appends_in(&mut self, read: &KeyRead, by_value: &WriteByValue) -> Vec<u32> {
         let (all, key) = (self.all, read.key);
         let list = self.list_seen(read);
         let mut order = Vec::with_capacity(list.len());
@@ -147,13 +148,11 @@ impl VersionIndex<'_> {
             }
 
             // A transaction's appends must appear in their order. Most append only once to a key.
-            // `ordinal` counts the transaction's earlier appends to the key, and `is_final` marks
-            // its last.
-            if write.ordinal == 0 && write.is_final {
+            if write.earlier_own_writes == 0 && write.is_final {
                 continue;
             }
             let count = appends_by_txn.entry(write.txn).or_default();
-            if *count != write.ordinal {
+            if *count != write.earlier_own_writes {
                 let named = &[read.txn, write.txn];
                 self.findings.add(Anomaly::IncompatibleOrder, named, &|| {
                     let (name, value) = (all.name(key), all.value(value));
@@ -206,5 +205,38 @@ impl VersionIndex<'_> {
             let [before, after] = [aborted, dirty].map(|write| show_write(all, write.place));
             format!("T1 appended {after} to key {name} after {before}, which is from T2, and T2 was aborted")
         });
+    }
+
+    /// The element that a micro-operation appends.
+    fn appended(&self, place: u32) -> Atom {
+        match self.all.does(place) {
+            MicroEffect::Writes(value) => value,
+            MicroEffect::Reads(_) => Atom::NIL,
+        }
+    }
+
+    /// Returns true if a read of a list returned every append to it.
+    pub(in super::super) fn saw_every_append(&self, read: &KeyRead) -> bool {
+        let key = &self.keys[read.key as usize];
+        let is_last = read.length as usize == key.order.len() && self.all.is_list(read.key);
+        is_last && self.writes_of(read.key).len() == key.order.len()
+    }
+
+    /// Returns the reader's own first append to the list that it read, if the read is sound and the
+    /// reader appends to it.
+    pub(in super::super) fn first_write(&self, read: &KeyRead) -> Option<KeyWrite> {
+        if !read.updates || !read.is_sound || !self.all.is_list(read.key) {
+            return None;
+        }
+        let writes = &self.writes[self.writes_of(read.key)];
+        let first = writes.partition_point(|write| write.txn < read.txn);
+        writes.get(first).copied()
+    }
+
+    /// Returns the append that directly follows the elements that `read` saw. Returns `None` if no
+    /// read saw a longer list.
+    pub(in super::super) fn successor(&self, read: &KeyRead) -> Option<KeyWrite> {
+        let next = self.keys[read.key as usize].order.get(read.length as usize);
+        next.map(|&version| self.writes[version as usize])
     }
 }

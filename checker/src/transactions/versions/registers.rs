@@ -15,10 +15,10 @@ use rustc_hash::FxBuildHasher;
 use tribunal_histories::transactions::TxnOutcome;
 use tribunal_histories::transactions::atoms::Atom;
 
-use super::{AmbiguousRead, ByValue, INITIAL, KeyRead, KeyWrite, UNREAD, VersionIndex};
+use super::{AmbiguousRead, INITIAL, KeyRead, KeyWrite, NO_POSITION, VersionIndex, WriteByValue};
 
 /// The link of a write that is the first of its value.
-const NO_EARLIER_WRITE: u32 = UNREAD;
+const NO_EARLIER_WRITE: u32 = NO_POSITION;
 
 /// The version that a read returned, or the candidates for it.
 enum ReadVersion {
@@ -35,16 +35,16 @@ impl VersionIndex<'_> {
         // before. The link is kept in the field `position`. That is named for lists, where it has
         // an element's position, and a register has no other use for it.
         let range = self.writes_of(key);
-        let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
+        let mut by_value = WriteByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
-            let value = self.value(self.writes[number].place);
+            let value = self.register_value(self.writes[number].place);
             let earlier = by_value.insert(value, number as u32);
             self.writes[number].position = earlier.unwrap_or(NO_EARLIER_WRITE);
         }
 
         for at in self.reads_of(key) {
             let mut read = self.reads[at];
-            let value = self.value(read.place);
+            let value = self.register_value(read.place);
             match self.versions_of(&read, value, &by_value) {
                 ReadVersion::Known(version) => {
                     read.version = version;
@@ -89,7 +89,7 @@ impl VersionIndex<'_> {
 
     /// Returns the versions that a read of `value` may have returned. If no write of the value was
     /// visible to the read, returns the last such write, so that the caller can name the anomaly.
-    fn versions_of(&self, read: &KeyRead, value: Atom, by_value: &ByValue) -> ReadVersion {
+    fn versions_of(&self, read: &KeyRead, value: Atom, by_value: &WriteByValue) -> ReadVersion {
         let last = by_value.get(&value).copied();
         let write = |number: u32| self.writes[number as usize];
         let earlier_with_same_value =

@@ -20,7 +20,10 @@
 //! | `None` | only successful transfers | only `may_run`, the limit on time and memory |
 //! | `Some` | at least one transfer of unknown outcome | also those of the `Effort` |
 
-use super::{BankEvents, BankState, Effort, Money, Transfer};
+use super::effort::Effort;
+use super::events::BankEvents;
+use super::search::BankState;
+use super::{Money, Transfer};
 use crate::heap_size;
 use crate::linearizability::engines::pending_set::UsedSets;
 use crate::linearizability::limiter::MayRun;
@@ -34,7 +37,7 @@ pub(super) enum Outcomes {
     /// Only transfers that succeeded.
     Known,
     /// Also transfers of unknown outcome.
-    Any,
+    WithUnknown,
 }
 
 /// The transfers of one class that have begun and are still unplaced.
@@ -81,7 +84,7 @@ impl Available {
             }
         }
 
-        if outcomes == Outcomes::Any {
+        if outcomes == Outcomes::WithUnknown {
             let now = bank.events[state.at as usize].at;
             for (class, invocations) in bank.unknown.iter().enumerate() {
                 // A transfer of unknown outcome is available from its invocation until it is used.
