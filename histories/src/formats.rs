@@ -104,6 +104,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use self::envelope::Enveloped;
 use self::jepsen_edn::{EdnFile, NativeReader};
 pub use self::log::{Log, ReadError};
 pub use self::order::{OpenOrder, RealOrder, Ties};
@@ -165,7 +166,11 @@ impl Format {
     /// Guesses the format of a file from its first bytes, or else from its name; the default is
     /// `jsonl`. The guess is never `knossos`, which looks like `edn`.
     pub fn guess(prefix: &[u8], path: &Path) -> Format {
-        let prefix = envelope::sniff(prefix).unwrap_or(String::from_utf8_lossy(prefix).into());
+        let prefix = match envelope::sniff(prefix) {
+            Some(Enveloped::JepsenLog) => return Format::JepsenLog,
+            Some(Enveloped::Records(text)) => text,
+            None => String::from_utf8_lossy(prefix).into_owned(),
+        };
         let mut lines = prefix.split(['\n', '\r']).map(str::trim);
         if dbcop::is_dbcop(&prefix) {
             return Format::Dbcop;

@@ -108,7 +108,8 @@ impl Source {
     }
 }
 
-/// The sources of many events, in a few bytes if their lines follow each other.
+/// The sources of all events of a `PackedHistory`, in a few bytes if their lines follow each other.
+/// A `History` keeps a plain vector instead.
 #[derive(Debug, Default)]
 pub(crate) struct SourceList {
     lines: NumberColumn,
@@ -142,14 +143,13 @@ impl SourceList {
 pub(crate) struct Spellings {
     /// For each record, its index plus 1, or 0 if it has none.
     indices: NumberColumn,
+    /// The written times and durations, by record. `starts` and `ends` leave out the times that
+    /// `scale_of_events` can recover.
     pub(crate) starts: TextColumn,
     pub(crate) ends: TextColumn,
     pub(crate) durations: TextColumn,
-    /// The offset and the factor that recover an event's written time, so that whole numbers are
-    /// not kept twice. An event's time is the offset plus the written number times the factor.
-    ///
-    /// Only files with one record for each event have a scale. It is `None` if each record is a
-    /// whole call, with its start and its end.
+    /// For a file with one record for each event, `(offset, factor)`: an event's time is the offset
+    /// plus the written number times the factor. This saves keeping whole numbers twice.
     pub(crate) scale_of_events: Option<(u64, u64)>,
     /// The name of the file's field that identifies the client.
     pub(crate) client_field: Option<String>,
@@ -172,55 +172,75 @@ impl Spellings {
         column.set(record, time.field("$date").unwrap_or(time));
     }
 
+    /// Returns true if each record is a whole call, and false if each is a single event.
+    fn has_whole_calls(&self) -> bool {
+        self.scale_of_events.is_none()
+    }
+
     fn index_of(&self, source: Source) -> Option<u64> {
         self.indices.get(source.record).checked_sub(1)
     }
 
+    /// Returns the written start of the call that this event invokes.
+    fn start_of(&self, invocation: SourcedEvent) -> Option<String> {
+        let kept = self.starts.get(invocation.source.record);
+        kept.or_else(|| self.recover_time(invocation.time))
+    }
+
+    /// Returns the written end of the call that this event completes.
+    fn end_of(&self, completion: SourcedEvent) -> Option<String> {
+        let kept = self.ends.get(completion.source.record);
+        kept.or_else(|| self.recover_time(completion.time))
+    }
+
     /// Recovers the number that the file wrote for an event's time. Returns `None` for 0, which is
     /// also the time of an event that has none in the file.
-    fn written_time(&self, time: u64) -> Option<String> {
+    fn recover_time(&self, time: u64) -> Option<String> {
         let (offset, factor) = self.scale_of_events?;
         let number = time.checked_sub(offset)? / factor;
         (number > 0).then(|| number.to_string())
     }
 }
 
+/// The source and the time of an event.
+#[derive(Clone, Copy)]
+struct SourcedEvent {
+    source: Source,
+    time: u64,
+}
+
 impl History {
-    /// The origin of the operation whose events have these indices. `None` if no line of a file has it.
+    /// The origin of the operation whose events have these indices. `None` if no line of a file has
+    /// it.
     pub fn origin(&self, invoked: u64, completed: Option<u64>) -> Option<Origin> {
-        let (invocation, began) = self.source_of(invoked)?;
-        let completion = completed.and_then(|index| self.source_of(index));
+        let invocation = self.sourced_event(invoked)?;
+        let completion = completed.and_then(|index| self.sourced_event(index));
+        let first = invocation.source;
         // The completion's source, unless one record has both events.
-        let separate_completion = completion
-            .map(|(source, _)| source)
-            .filter(|it| *it != invocation);
+        let second = completion.map(|it| it.source).filter(|it| *it != first);
 
         let mut origin = Origin {
-            end_line: separate_completion
-                .filter(|it| it.line != invocation.line)
+            end_line: second
+                .filter(|it| it.line != first.line)
                 .map(|it| self.files.locate(it.line as usize).1),
-            ..self.origin_of_line(invocation.line as usize)
+            ..self.origin_of_line(first.line as usize)
         };
         let Some(spellings) = &self.spellings else {
             return Some(origin);
         };
 
-        origin.index = spellings.index_of(invocation);
-        origin.end_index = separate_completion.and_then(|it| spellings.index_of(it));
-        origin.start = spellings.starts.get(invocation.record);
-        if let Some((source, ended)) = completion {
-            origin.end = spellings
-                .ends
-                .get(source.record)
-                .or_else(|| spellings.written_time(ended));
-        }
-        // A single record for both events may have a duration, and may have no start. An invocation
-        // with its own record has its start in the event's time.
-        let has_single_record = completion.is_some() && separate_completion.is_none();
+        origin.index = spellings.index_of(first);
+        origin.end_index = second.and_then(|it| spellings.index_of(it));
+        origin.end = completion.and_then(|it| spellings.end_of(it));
+
+        let has_single_record = completion.is_some() && second.is_none();
         if has_single_record {
-            origin.duration = spellings.durations.get(invocation.record);
-        } else if origin.start.is_none() {
-            origin.start = spellings.written_time(began);
+            // The record may have a duration in place of its start. The invocation's time is then
+            // computed, and so must not be shown as a written start.
+            origin.start = spellings.starts.get(first.record);
+            origin.duration = spellings.durations.get(first.record);
+        } else {
+            origin.start = spellings.start_of(invocation);
         }
         Some(origin)
     }
@@ -241,8 +261,8 @@ impl History {
         self.spellings.is_some()
     }
 
-    /// Returns true if the meanings of the file's fields were inferred, because no tool documents
-    /// them.
+    /// Returns true if the file has a layout of its author's own, which no tool documents. The
+    /// meanings of its fields were then inferred.
     pub fn has_own_layout(&self) -> bool {
         self.has_own_layout
     }
@@ -250,8 +270,9 @@ impl History {
     /// Returns true for another tool's file with one record for each call, whose lines show no
     /// order of events.
     pub fn has_whole_calls(&self) -> bool {
-        let spellings = self.spellings.as_ref();
-        spellings.is_some_and(|it| it.scale_of_events.is_none())
+        self.spellings
+            .as_ref()
+            .is_some_and(|it| it.has_whole_calls())
     }
 
     /// The field that names the clients in another tool's file.
@@ -266,13 +287,15 @@ impl History {
         self.events.retain(is_kept);
     }
 
-    /// The source and the time of an event.
-    fn source_of(&self, index: u64) -> Option<(Source, u64)> {
+    fn sourced_event(&self, index: u64) -> Option<SourcedEvent> {
         let position = self
             .events
             .binary_search_by_key(&index, |it| it.index)
             .ok()?;
         let source = self.sources.get(position).filter(|it| it.line > 0)?;
-        Some((*source, self.events[position].time))
+        Some(SourcedEvent {
+            source: *source,
+            time: self.events[position].time,
+        })
     }
 }

@@ -37,6 +37,19 @@ impl CallSpan {
         }
     }
 
+    /// Returns a call that has begun, and whose outcome is unknown so far.
+    pub(super) fn without_end(begin: u64, client: Option<u64>, place: u32) -> CallSpan {
+        CallSpan {
+            begin,
+            end: None,
+            client,
+            outcome: Kind::Info,
+            takes_turn: false,
+            turn_rank: 0,
+            place,
+        }
+    }
+
     pub(super) fn of_all(calls: &[OpRecord]) -> Vec<CallSpan> {
         Vec::from_iter(
             calls

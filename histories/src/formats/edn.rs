@@ -252,8 +252,8 @@ impl<R: Read> EdnReader<R> {
                 Some(b'"') => return Ok(bytes),
                 Some(b'\\') => {
                     // JSON also allows `\/`, but EDN does not.
-                    let further_escapes = "";
-                    let letter = source.read_escape(further_escapes)?;
+                    let may_escape_slash = false;
+                    let letter = source.read_escape(may_escape_slash)?;
                     bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes())
                 }
                 Some(byte) => bytes.push(byte),

@@ -13,35 +13,47 @@ use super::source::TEXT_MAX;
 use super::{SNIFF_BYTES, detect_format, table};
 use crate::{decompress, synonyms};
 
-/// Returns the text in the envelope of a line, if it has one. If that text is a JSON object, the
-/// rest of the envelope becomes its field `log`, because it may say something about the operation.
+/// Returns the text in the envelope of a line, if it has one. The envelope may say something about
+/// the operation, so a JSON record gets it as the field `log`:
+///
+/// ```text
+/// load-1  | {"op":"read"}      becomes      {"op":"read","log":"load-  | "}
+/// ```
 fn contents(line: &str) -> Option<String> {
-    // A line that has passed through two collectors has two prefixes.
-    let after_prefixes = after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest));
-    let (text, envelope) = match after_prefixes {
-        Some(text) => {
-            // The digits of a prefix are a time, or the number of a container. Remove them. The
-            // import examines unknown fields such as `log`, and may ask the user about one whose
-            // values vary.
-            let prefix = line[..line.len() - text.len()].replace(char::is_numeric, "");
-            (text.to_owned(), serde_json::Value::String(prefix))
-        }
-        None => {
-            let mut fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
-            // An object that names an operation is a record itself, even if it has a field such as
-            // `message`.
-            let is_op = fields.keys().any(|it| Field::named(it) == Some(Field::Op));
-            let is_envelope = |it: &&String| !is_op && synonyms::matches("envelope", "field", it);
-            let text = fields.remove(&fields.keys().find(is_envelope)?.clone())?;
-            (text.as_str()?.trim_end().replace('\n', " "), fields.into())
-        }
-    };
+    let (text, envelope) = split_prefix(line).or_else(|| split_wrapper(line))?;
     // The header of Tribunal's own format, which has `format`, allows no further field.
     let is_record = text.starts_with("{\"") && !text.contains("\"format\"");
     match text.strip_suffix('}') {
         Some(record) if is_record => Some(format!("{record},\"log\":{envelope}}}")),
         _ => Some(text),
     }
+}
+
+/// Splits a line into the text after its prefix, and the prefix without its digits.
+///
+/// The import asks the user about an unknown field, such as `log`, if its values vary. The digits
+/// are only a time or the number of a container, and would cause needless questions.
+fn split_prefix(line: &str) -> Option<(String, serde_json::Value)> {
+    let rest = after_prefix(line)?;
+    // A line that has passed through two collectors has two prefixes.
+    let text = after_prefix(rest).unwrap_or(rest);
+    let prefix = line[..line.len() - text.len()].replace(char::is_numeric, "");
+    Some((text.to_owned(), serde_json::Value::String(prefix)))
+}
+
+/// Splits a collector's JSON object into the line that it holds, and its other fields.
+fn split_wrapper(line: &str) -> Option<(String, serde_json::Value)> {
+    let mut fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
+    // An object that names an operation is a record itself, even if it has a field such as
+    // `message`.
+    if fields.keys().any(|it| Field::named(it) == Some(Field::Op)) {
+        return None;
+    }
+
+    // The line is in the field `log`, `message` or `msg`.
+    let holds_line = |name: &&String| synonyms::matches("envelope", "field", name);
+    let text = fields.remove(&fields.keys().find(holds_line)?.clone())?;
+    Some((text.as_str()?.trim_end().replace('\n', " "), fields.into()))
 }
 
 /// Returns whether the text before an object is itself part of the data, and so no logger's prefix.
@@ -76,18 +88,24 @@ fn after_prefix(line: &str) -> Option<&str> {
     }
 }
 
-/// Examines the beginning of a file. If its lines have envelopes with records in them, returns
-/// their contents from the first record on, so that the caller can guess the format.
-pub(super) fn sniff(start: &[u8]) -> Option<String> {
+/// The contents of the envelopes at the beginning of a file.
+pub(super) enum Enveloped {
+    /// Jepsen's log, written as JSON. That log has many lines before its first operation, so the
+    /// beginning may have none.
+    JepsenLog,
+    /// The lines without their envelopes, from the first record on.
+    Records(String),
+}
+
+/// Examines the beginning of a file. Returns `None` unless its lines have envelopes.
+pub(super) fn sniff(start: &[u8]) -> Option<Enveloped> {
     let start = String::from_utf8_lossy(start);
-    // Jepsen can write its log as JSON, with each line in an envelope. That log has many lines
-    // before its first operation, so the beginning may have none. Return a made-up operation, from
-    // which `Format::guess` recognises Jepsen's log.
     let is_jepsens_json_log =
         start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen");
     if is_jepsens_json_log {
-        return Some("0 :invoke".to_owned());
+        return Some(Enveloped::JepsenLog);
     }
+
     let (mut inner, mut without_envelope) = (Vec::new(), Vec::new());
     for line in start.lines() {
         match contents(line) {
@@ -101,7 +119,8 @@ pub(super) fn sniff(start: &[u8]) -> Option<String> {
         .any(|it| table::find_separator(it).is_some());
     let first = inner.iter().position(|it| detect_format(it).is_some())?;
     // At least half of the lines must have envelopes.
-    (inner.len() >= without_envelope.len() && !is_table).then(|| inner[first..].join("\n"))
+    (inner.len() >= without_envelope.len() && !is_table)
+        .then(|| Enveloped::Records(inner[first..].join("\n")))
 }
 
 /// Returns a file without its envelopes, and a note if it had any.
@@ -115,7 +134,7 @@ pub(super) fn unwrap<'a>(
     let Some(inner) = inner else {
         return Ok((Box::new(whole), None));
     };
-    let has_objects = inner.starts_with('{');
+    let has_objects = matches!(inner, Enveloped::Records(text) if text.starts_with('{'));
     let lines = unwrap_lines(BufReader::new(whole), has_objects, remarks);
     let note = "each line was taken out of the prefix or the record that a logger put around it";
     Ok((Box::new(lines), Some(note.to_owned())))
@@ -123,6 +142,8 @@ pub(super) fn unwrap<'a>(
 
 /// Removes the envelope of each line. If the file `has_objects`, records are in braces, and other
 /// lines are only messages, which become empty lines.
+///
+/// A line above `TEXT_MAX` bytes is read in pieces, each of which is treated as a line.
 fn unwrap_lines(
     mut source: impl BufRead,
     has_objects: bool,
@@ -143,12 +164,14 @@ fn unwrap_lines(
         if is_message && !text.is_empty() {
             remarks.borrow_mut().add(Remark::NoOperation, number);
         }
-        let line = match end.ends_with('\n') {
-            _ if is_message => "\n".to_owned(),
-            true => inner + "\n",
-            // The file has ended, or the line is too long to read at once. A space replaces the
-            // trimmed blanks.
-            false => inner + " ",
+        let line = if is_message {
+            "\n".to_owned()
+        } else if end.ends_with('\n') {
+            inner + "\n"
+        } else {
+            // The file has ended, or this is a piece of a long line, so add no line break. A space
+            // replaces the trimmed blanks, which may have separated two words.
+            inner + " "
         };
         Ok(Some(line.into()))
     })

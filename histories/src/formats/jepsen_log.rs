@@ -13,17 +13,19 @@
 //!
 //! `jepsen.log` also has many other *entries*, each a message with a date, a level and a logger.
 //! They are skipped. But a damaged operation must not be skipped with them, because a missing write
-//! causes a false violation. The usual damage is a *torn* line, which breaks off in the middle. The
-//! next line may then continue right behind it. `LogReader::read_line` lists the cases.
+//! causes a false violation. The module `line_kind` tells the two apart.
 //!
 //! Porcupine includes such logs of Jepsen's etcd test (`test_data/jepsen` and `test_data/etcd`). In
 //! its model, a failed cas has observed a different value. Use `--failed-cas observed` for that. By
 //! default, a failed cas proves nothing, as in all other formats.
 
+mod line_kind;
+
 use std::io::BufRead;
 
+use self::line_kind::{LineKind, classify, count_levels, count_type_columns, date_width};
+pub(super) use self::line_kind::{is_etcd, is_line};
 use super::edn::EdnReader;
-
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
 use super::remarks::{Remark, Remarks};
@@ -31,89 +33,7 @@ use super::rows::{RawField, RawRow, RecordReader};
 use super::source::{ByteReader, ParseError, ParseResult, Position};
 use crate::Truncated;
 
-const LOGGER: &str = "jepsen.util";
-const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 const EXAMPLE: &str = "a line such as `0 :invoke :read nil`";
-
-/// The log levels of SLF4J, through which Jepsen logs.
-const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
-
-/// Returns true for a line of Porcupine's etcd logs, which begin with the level rather than a date.
-pub(super) fn is_etcd(line: &str) -> bool {
-    line.starts_with("INFO") && find_operation(line).is_some()
-}
-
-/// Returns true if a line comes from Jepsen: it has an operation, or the prefix of `jepsen.log`,
-/// whose dates end with `{GMT}`.
-pub(super) fn is_line(line: &str) -> bool {
-    let has_log_prefix = line.contains("{GMT}\t") && line.contains("[jepsen ");
-    find_operation(line).is_some() || has_log_prefix
-}
-
-/// Returns a line without the prefix of Jepsen's own logger.
-fn message_of(line: &str) -> &str {
-    let Some((_, rest)) = line.split_once(LOGGER) else {
-        return line;
-    };
-    let rest = rest.trim_start();
-    match rest.strip_prefix([':', '-']) {
-        // A colon before a letter is no separator: it begins a keyword such as `:nemesis`.
-        Some(after) if !after.starts_with(char::is_alphabetic) => after.trim_start(),
-        _ => rest,
-    }
-}
-
-/// The offset of the operation on a line.
-fn find_operation(line: &str) -> Option<usize> {
-    let message = message_of(line);
-    let (process, behind) = message.split_once([' ', '\t'])?;
-    let is_process = process.starts_with(|it: char| it.is_alphanumeric() || ":\"".contains(it));
-    let kind = behind.split_ascii_whitespace().next()?;
-    (is_process && TYPES.contains(&kind)).then(|| line.len() - message.len())
-}
-
-/// Returns true if a line that is not an operation looks like a fragment of one: its beginning, or
-/// its type and name.
-fn is_torn(line: &str) -> bool {
-    let words = Vec::from_iter(message_of(line).split_ascii_whitespace());
-    match words[..] {
-        // `3`
-        [process] => process.parse::<u64>().is_ok(),
-        // `3 :inv`
-        [_, kind] if TYPES.iter().any(|known| known.starts_with(kind)) => true,
-        // `… :ok :write …`
-        _ => words
-            .windows(2)
-            .any(|both| TYPES.contains(&both[0]) && both[1].starts_with(':')),
-    }
-}
-
-/// Returns true if a line begins an entry of a log: it has a level, a logger and a message.
-fn is_entry(line: &str) -> bool {
-    let prefix = line.split_once(": ").or_else(|| line.split_once(" - "));
-    prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
-}
-
-/// Returns the width of the date in a line's prefix: all text before the level or the `[thread]`.
-/// Dates have a fixed width, so a greater width suggests that a torn line precedes the date.
-fn date_width(prefix: &str) -> usize {
-    let starts = LEVELS.iter().chain(&["["]).filter_map(|it| prefix.find(it));
-    starts.min().unwrap_or(0)
-}
-
-/// Counts the operations on a line, by their tab-separated type and name. Jepsen separates the
-/// parts of an operation by tabs, and those of a value by spaces.
-fn count_type_columns(line: &str) -> usize {
-    let columns = line.split('\t');
-    let pairs = columns.clone().zip(columns.skip(1));
-    pairs
-        .filter(|(kind, f)| TYPES.contains(kind) && f.starts_with(':'))
-        .count()
-}
-
-fn count_levels(text: &str) -> usize {
-    LEVELS.iter().map(|level| text.matches(level).count()).sum()
-}
 
 pub(super) struct LogReader<R> {
     lines: LineReader<R>,
@@ -137,54 +57,17 @@ impl<R: BufRead> LogReader<R> {
         }
     }
 
-    /// Parses the current line, which is the first of these that applies:
-    ///
-    /// 1. An operation. All other cases return `None` or an error.
-    /// 2. An operation whose beginning is damaged: an error.
-    /// 3. An entry of another logger, or a further line of an entry, such as a stack trace:
-    ///    skipped.
-    /// 4. A fragment of an operation: an error.
-    /// 5. Any other entry of Jepsen's own logger: skipped.
-    /// 6. Anything else: skipped, with a *remark*, which is a warning that names the line.
+    /// Parses the current line. Returns `None` if it is skipped.
     fn read_line(&mut self) -> ParseResult<Option<RawRow>> {
         // The lines of other loggers need not be UTF-8.
         let line = String::from_utf8_lossy(&self.lines.line);
-        if let Some(at) = find_operation(&line) {
-            return self.read_operation(at).map(Some);
-        }
-
-        // Case 2.
-        if count_type_columns(&line) > 0 && !is_entry(&line) {
-            return Err(self.lines.expected(1, EXAMPLE));
-        }
-
-        // Case 3. An entry begins with a date or a level, and its further lines hardly ever do.
-        let first_word = line
-            .split([' ', '\t', '\r', '\n'])
-            .next()
-            .unwrap_or_default();
-        let begins_with_date = line.starts_with(|it: char| it.is_ascii_digit());
-        let begins_with_level =
-            !first_word.is_empty() && LEVELS.iter().any(|it| it.starts_with(first_word));
-        let continues_entry = self.is_in_entry && !begins_with_date && !begins_with_level;
-        let has_jepsens_logger = line.contains(LOGGER);
-        if !has_jepsens_logger && (is_entry(&line) || continues_entry) {
-            self.is_in_entry = true;
-            return Ok(None);
-        }
-
-        // Case 4. Within an entry, a line such as a lone number may be a part of the message,
-        // unless it names Jepsen's logger.
-        let may_be_message = self.is_in_entry && !has_jepsens_logger;
-        if is_torn(&line) && !may_be_message {
-            return Err(self.lines.expected(1, EXAMPLE));
-        }
-
-        // Cases 5 and 6.
-        if is_entry(&line) {
-            self.is_in_entry = true;
-        } else {
-            self.remarks.add(Remark::NoOperation, self.lines.number);
+        let kind = classify(&line, self.is_in_entry);
+        match kind {
+            LineKind::Operation(at) => return self.read_operation(at).map(Some),
+            LineKind::DamagedOperation => return Err(self.lines.expected(1, EXAMPLE)),
+            LineKind::Entry => self.is_in_entry = true,
+            // A *remark* is a warning that names the line.
+            LineKind::Other => self.remarks.add(Remark::NoOperation, self.lines.number),
         }
         Ok(None)
     }

@@ -5,9 +5,9 @@
 //! prove no order. One call precedes another only if
 //!
 //! - it ended in an earlier tick than the other began,
-//! - the order of the lines is known to be real ([`events`]), or
-//! - both belong to one *session*: a client that makes one call at a time ([`turns`]). A client in
-//!   the log need not be a session, because several threads may share its name.
+//! - the order of the lines is known to be real, or
+//! - both belong to one *session*: a client that makes one call at a time. A client in the log need
+//!   not be a session, because several threads may share its name.
 //!
 //! A sequence of events cannot express all of this at once. Take two sessions, with these times:
 //!
@@ -28,31 +28,37 @@
 //! - Less: move a2 and b2 to new processes, so that all four calls overlap. A violation is then
 //!   certain, but a valid verdict may have missed one.
 //!
-//! `tribunal verify` begins with a guess, and tries other choices if it finds a violation. The
-//! checker of linearizability can also recover the proved order from a guessed one, by the times
-//! and the processes of its events.
+//! `order_calls` applies that choice, and `order_events` then returns the sequence of events.
 //!
-//! The import calls three functions of this file, in this order:
-//!
-//! 1. `note_coarseness` warns if the clock is too coarse to order the calls.
-//! 2. `order_calls` decides which turns to keep, and gives each call its process.
-//! 3. `order_events` returns the sequence of events.
+//! | module | job |
+//! |---|---|
+//! | `turns` | finds the turns, and guesses their order |
+//! | `evidence`, `slack` | hold the other facts about the order of a file |
+//! | `processes` | gives each call its process |
+//! | `sequence` | lists the events |
+//! | `coarseness` | warns if the clock is too coarse to order the calls |
+//! | `events` | orders a log with separate lines for starts and ends |
+//! | `proved` | removes the guesses from a part of a history |
 
+mod coarseness;
 pub(crate) mod events;
+mod evidence;
 mod processes;
 mod proved;
+mod sequence;
+mod slack;
 mod turns;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
+pub(super) use self::coarseness::note_coarseness;
+pub(super) use self::evidence::{Evidence, ask_about_threads};
 pub(super) use self::processes::{SessionMap, Sessions};
+pub(super) use self::sequence::order_events;
+pub(super) use self::slack::Slack;
 use self::turns::Turns;
-use super::ambiguity::field_answer;
 use super::calls::CallSpan;
-use super::times;
-use crate::{Choice, History, Kind, OpenQuestion, Question};
+use crate::{History, Kind, OpenQuestion, Question};
 
 /// The way to order the calls of a log where its times do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +95,9 @@ pub enum RealOrder {
 pub struct OpenOrder {
     /// True if the history has an order that the file does not prove.
     pub is_guessed: bool,
-    /// The number of choices of [`Ties::OfClient`] that have more order than [`Ties::Proved`].
+    /// The number of choices of [`Ties::OfClient`] that have more order than [`Ties::Proved`]. That
+    /// is the number of clients with a turn in a tied tick, but at least 1 if `about_sessions` is
+    /// set.
     pub tied_clients: usize,
     /// The number of choices of [`Ties::Candidate`], among which is the real order.
     pub guesses: usize,
@@ -101,7 +109,7 @@ pub struct OpenOrder {
     /// first answer says that they did.
     pub about_lines: Option<Question>,
     /// A copy of [`OpenOrder::about_sessions`], with each answer as the text of its command-line
-    /// flags.
+    /// flags. Only other programs read it.
     pub doubt: Option<OpenQuestion>,
     /// The same kind of copy of [`OpenOrder::about_lines`].
     pub doubt_about_lines: Option<OpenQuestion>,
@@ -110,80 +118,19 @@ pub struct OpenOrder {
     pub piped_text: Option<Arc<[u8]>>,
 }
 
-/// The facts about the order of a file, apart from its times.
-#[derive(Default)]
-pub(super) struct Evidence {
-    /// The caller's choice. The default is `Ties::Proved`.
-    pub(super) ties: Option<Ties>,
-    /// With [`Ties::Proved`], a client that keeps its turns even in tied ticks. This is for a
-    /// caller that knows the client. [`Ties::OfClient`] is for one that tries them all.
-    pub(super) favoured_client: Option<u64>,
-    /// The user's `--order`.
-    pub(super) declared: Option<RealOrder>,
-    /// The field with the clients' names, unless each name is known to be one session.
-    pub(super) client_field: Option<String>,
-    pub(super) slack: Slack,
-    /// The length of a tick for each client whose times have fewer digits than others.
-    pub(super) coarse_clients: BTreeMap<Option<u64>, u64>,
-    /// True if the file has Jepsen's `:index`, which counts events as they happen.
-    pub(super) is_indexed: bool,
-    /// True if the lines are those of several files, one after the other.
-    pub(super) has_several_files: bool,
-}
-
-/// The most by which a call may look longer than it was. If a log has one time and a rounded
-/// duration for each call, the import computes the other end, and moves it outwards to be safe.
-#[derive(Clone, Copy, Default, PartialEq)]
-pub(super) enum Slack {
-    #[default]
-    None,
-    /// The starts were computed, and may be this much too early.
-    OfBegins(u64),
-    /// The ends were computed, and may be this much too late.
-    OfEnds(u64),
-}
-
-impl Evidence {
-    fn ties(&self) -> Ties {
-        self.ties.unwrap_or(Ties::Proved)
-    }
-
-    /// Returns whether some clients seem to have coarser clocks than others, and the user has not
-    /// declared an order.
-    fn has_mixed_resolutions(&self) -> bool {
-        !self.coarse_clients.is_empty() && self.declared.is_none()
-    }
-
-    /// Returns a question if the turns are likely, but not proved. Either some clocks seem coarser
-    /// than others, or threads may share a client's name.
-    fn question_about_turns(&self, turns: &Turns) -> Option<Question> {
-        if self.has_mixed_resolutions() {
-            let topic =
-                "whether the times that have fewer digits than others are exact, and not rounded";
-            return Some(Question::new(topic, [Choice::Order(RealOrder::Times)]));
-        }
-
-        let name = self.client_field.as_ref()?;
-        if !turns.may_be_of_threads() {
-            return None;
-        }
-        Some(ask_about_threads(name))
-    }
-}
-
-/// Returns the question whether each name in the field `client_field` is one session.
-pub(super) fn ask_about_threads(client_field: &str) -> Question {
-    let topic = "whether each client made its calls one after the other (session), or threads share its \
-                 name (none)";
-    Question::new(
-        topic,
-        ["session", "none"].map(|it| field_answer(client_field, it)),
-    )
-}
-
 /// Decides which turns to keep, by `evidence.ties`. Then sorts the calls by their starts, and gives
-/// each its process. A call with a kept turn stays on the process of its client's previous call.
-/// Returns the client of each process that was added.
+/// each its process. Returns the client of each process that was added.
+///
+/// | `Ties` | turns in untied ticks | turns in tied ticks |
+/// |---|---|---|
+/// | `Proved`, if the turns are in doubt | dropped | dropped |
+/// | `Proved` | kept | only those of the favoured client, if any |
+/// | `OfClient` | kept | only those of that client |
+/// | `Guessed` | kept | kept, in the order of their lines |
+/// | `Candidate` | kept | kept, in the order with that number |
+///
+/// A kept turn sets `takes_turn` in the call that begins, which then stays on the process of the
+/// call that ends. The order within a tick goes into `turn_rank`, by which `order_events` sorts.
 pub(super) fn order_calls(
     calls: &mut [CallSpan],
     evidence: &Evidence,
@@ -197,11 +144,9 @@ pub(super) fn order_calls(
     let turns = Turns::find(calls, evidence.slack);
     let tied = turns.tied_clients();
     let question = evidence.question_about_turns(&turns);
-    // `apply` keeps all turns in ticks that are not tied. In a tied tick, it keeps those of the
-    // clients for which its closure returns true. If that is all of them, the turns of a tick need
-    // an order: `follow_lines` takes that of the lines, and `interleave` the one with this number.
     match evidence.ties() {
-        // Times may be rounded, so keep no turn, and allow for the rounding.
+        // Some times may be rounded, so also allow for the rounding. The other choices assume the
+        // question's first answer: that the times are exact.
         Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
         // Threads may share a name, so no turn is proved.
         Ties::Proved if question.is_some() => {}
@@ -220,9 +165,8 @@ pub(super) fn order_calls(
         calls.sort_by_key(|it| it.begin);
     }
 
-    // With a question, `Proved` keeps no turn at all, whereas `OfClient(0)` keeps those of untied
-    // ticks. So that choice has more order even if no tick is tied.
-    let tied_clients = tied.len().max(usize::from(question.is_some()));
+    let tied_clients = count_client_choices(tied.len(), question.is_some());
+    // `about_lines` concerns only logs of single events, so the module `events` sets it.
     history.open_order = OpenOrder {
         is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
         tied_clients,
@@ -232,13 +176,22 @@ pub(super) fn order_calls(
         ..OpenOrder::default()
     };
     let sessions = processes::assign(calls, history);
-    if turns.has_overlaps {
+    if turns.has_overlaps() {
         history.add_note(
             "a client had several operations open at once, so it was treated as several clients, \
                 such as threads with one name",
         );
     }
     sessions
+}
+
+/// Returns the number of choices of `Ties::OfClient` that keep more turns than `Ties::Proved`.
+fn count_client_choices(tied_clients: usize, are_turns_in_doubt: bool) -> usize {
+    if tied_clients == 0 && are_turns_in_doubt {
+        // `OfClient(0)` keeps the turns in untied ticks, which `Proved` drops.
+        return 1;
+    }
+    tied_clients
 }
 
 /// Widens the calls of clients with coarse times. Such a time may be rounded up by half a tick, or
@@ -250,123 +203,4 @@ fn widen(calls: &mut [CallSpan], evidence: &Evidence) {
             call.end = call.end.map(|end| end.saturating_add(tick - 1));
         }
     }
-}
-
-/// Returns the events of calls that are sorted by their starts, each with the position of its call.
-pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
-    let mut ordered = Vec::with_capacity(2 * calls.len());
-    let mut waiting = calls.iter().zip(0..).peekable();
-    let mut ends = BinaryHeap::new();
-    // Each iteration emits all events of the next tick.
-    loop {
-        let next_begin = waiting.peek().map(|(call, _)| call.begin);
-        let next_end = ends.peek().map(|Reverse((end, _))| *end);
-        let Some(time) = next_begin.into_iter().chain(next_end).min() else {
-            return ordered;
-        };
-
-        let first = ordered.len();
-        while let Some((call, index)) = waiting.next_if(|(call, _)| call.begin == time) {
-            ordered.push((index, Kind::Invoke));
-            if let Some(end) = call.end {
-                ends.push(Reverse((end, index)));
-            }
-        }
-        while let Some(&Reverse((end, index))) = ends.peek()
-            && end <= time
-        {
-            ends.pop();
-            ordered.push((index, calls[index as usize].outcome));
-        }
-
-        if ordered.len() > first + 1 {
-            order_tick(&mut ordered[first..], calls);
-        }
-    }
-}
-
-/// Orders the events of one tick: the starts first, then the turns, and then the ends. That makes
-/// as many calls overlap as the turns allow.
-fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
-    let process_of = |(index, _): &(u32, Kind)| calls[*index as usize].process();
-    events.sort_unstable_by_key(|event| (process_of(event), *event));
-
-    let (mut starts, mut turns, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-    // Within a tick, a process has an optional start, then pairs of an end and a start, then an
-    // optional end.
-    for mut of_process in events.chunk_by(|one, other| process_of(one) == process_of(other)) {
-        if let [start @ (_, Kind::Invoke), rest @ ..] = of_process {
-            starts.push(*start);
-            of_process = rest;
-        }
-        let (its_turns, end) = of_process.as_chunks::<2>();
-        turns.extend_from_slice(its_turns);
-        ends.extend_from_slice(end);
-    }
-    // `turn_rank` is the position that the guess has given a turn among those of its tick.
-    turns.sort_by_key(|[_, (begun, _)]| calls[*begun as usize].turn_rank);
-
-    let in_order = starts.iter().chain(turns.as_flattened()).chain(&ends);
-    for (event, next) in events.iter_mut().zip(in_order) {
-        *event = *next;
-    }
-}
-
-/// Returns whether the clock is too coarse to order the calls, as when a test of a few seconds logs
-/// whole seconds. The sign is that most calls are short, and have the same start and end as a call
-/// of another client.
-///
-/// The history then gets a warning. If the clock orders almost nothing, it gets a question instead,
-/// which turns a valid verdict into unknown.
-///
-/// Sorts the calls by their times and clients.
-pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
-    /// Microseconds and nanoseconds since 1970 exceed this, so larger times come from a real clock.
-    const REAL_CLOCK_MIN: u64 = 10_u64.pow(15);
-
-    calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
-    // The groups of calls that have the same start and the same end.
-    let groups = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
-    // The clock's tick, judging by the zeros at the end of all times.
-    let tick = times::decimal_tick(
-        calls
-            .iter()
-            .flat_map(|it| it.end.into_iter().chain([it.begin])),
-    );
-    let is_due_to_clock = |group: &&[CallSpan]| {
-        let (first, last) = (group[0], group[group.len() - 1]);
-        // Calls that last longer than a tick really overlap. Small times may be made up, such as
-        // the numbers of steps, and there two calls from 1 to 2 are meant to overlap too.
-        let short_max = if first.begin > REAL_CLOCK_MIN {
-            tick
-        } else {
-            0
-        };
-        let is_short = first.end.is_some_and(|end| end - first.begin <= short_max);
-        let has_several_clients = first.client.is_none() || first.client != last.client;
-        is_short && group.len() > 1 && has_several_clients
-    };
-    let merged_by_clock: usize = groups.clone().filter(is_due_to_clock).map(<[_]>::len).sum();
-
-    let successive = calls
-        .windows(2)
-        .filter(|both| both[0].end < Some(both[1].begin));
-    let (all, ordered) = (calls.len(), successive.count());
-    let text = format!(
-        "the times are so coarse that only {ordered} of {all} operations began after the previous \
-         one had ended; finer times may show a violation"
-    );
-
-    if all <= 2 || merged_by_clock * 2 <= all {
-        return false;
-    }
-    if groups.count() > 3 {
-        history.warnings.push(text);
-    } else {
-        // With at most three distinct spans, a valid verdict would mean nothing.
-        let topic = format!("the order of the operations: {text}");
-        let doubts_valid_verdict = true;
-        history.ask(Question::without_answers(topic, doubts_valid_verdict));
-    }
-    true
 }

@@ -57,7 +57,9 @@ pub(super) fn pair_records(
     // A call may lack its duration for two reasons: the duration was 0, which Go's `omitempty`
     // leaves out, or the call never ended. Restore the zeros, and ask the user if both are
     // possible. `words` interprets the calls' status fields, which may show that a call has ended.
-    let question = parsed.zeros.fill_durations(&mut records, &mut parsed.words);
+    let question = parsed
+        .omitted_zeros
+        .fill_durations(&mut records, &mut parsed.words);
     question.into_iter().for_each(|it| history.ask(it));
     let time_notes = times::settle(&mut records, are_whole, parsed)?;
     if are_whole {

@@ -343,9 +343,8 @@ impl<R: Read> ByteReader<R> {
         }
     }
 
-    /// Reads the escape after a backslash. `slash` is `"/ "` if a slash can be escaped too, as in
-    /// JSON, and otherwise empty. It is a text because it goes into the error's list of escapes.
-    pub(super) fn read_escape(&mut self, slash: &str) -> ParseResult<char> {
+    /// Reads the escape after a backslash. JSON can escape a slash too.
+    pub(super) fn read_escape(&mut self, may_escape_slash: bool) -> ParseResult<char> {
         let place = self.place();
         Ok(match self.next()? {
             Some(b'n') => '\n',
@@ -354,9 +353,10 @@ impl<R: Read> ByteReader<R> {
             Some(b'b') => '\u{8}',
             Some(b'f') => '\u{c}',
             Some(byte @ (b'"' | b'\\')) => byte.into(),
-            Some(b'/') if !slash.is_empty() => '/',
+            Some(b'/') if may_escape_slash => '/',
             Some(b'u') => return self.escaped_unicode(),
             _ => {
+                let slash = if may_escape_slash { "/ " } else { "" };
                 let expected = format!("one of n t r b f u \" \\ {slash}after the backslash");
                 return Err(place.expected(expected));
             }

@@ -1,66 +1,42 @@
 //! Guesses the kind of object that an imported log tests, so that `tribunal verify` can choose a
-//! checker without `--spec`. The import calls `guess` once it has the events. The guess uses the
-//! names and values of the operations:
+//! checker without `--spec`. The result is the `workload` in the history's header. For example,
+//! `get`, `put` and `append` give `kv`.
 //!
-//! | operations | object |
-//! |---|---|
-//! | lists of micro-operations | transactions |
-//! | `read`, `write`, `cas` | a register |
-//! | `get`, `put`, `append` with a key | a key-value store |
-//! | transfers | a bank |
-//! | `RLock`, `RUnlock`, `Lock`, `Unlock` | a readers-writer lock |
-//! | `set` or `write` with `incr`, `getAndAdd` or `swap` | an `rmw-register` |
-//! | `generate` | unique ids |
-//! | `send`, `poll` with offsets | a log |
-//! | `deposit`, `withdraw`, `balance` | a counter for each account |
-//! | `acquire`, `release` | a lock; a semaphore with `--initial N` or a field `semaphore` |
+//! The guess depends on the names of the operations (their `functions`), and on the `shapes` of
+//! their values. Files spell both in many ways, so `guess` also rewrites the history:
+//! `standard_form` turns `offer` into `enqueue`, and `jepsen` undoes the habits of Jepsen's tests.
 //!
-//! The result is the `workload` in the history's header, a name such as `register` or `kv`. From
-//! that, `verify` chooses the specification. In this file, an `object` is a list of the standard
-//! names of an object's operations, and `functions` are the names that the history has.
+//! Two kinds of history get no real workload here:
 //!
-//! Some operations fit several objects: `push` and `pop` may be those of a stack or a queue. The
-//! header then gets a placeholder from `CHOICES`, such as "a stack or a queue", which makes
-//! `verify` ask the user.
+//! - Operations that fit several objects get a placeholder from `choices`, which makes `verify` ask
+//!   the user.
+//! - Counters, queues, stacks and most locks get the list of their operations' standard names.
+//!   `verify` then looks for the specification that has them all, in its `judge_by_operations`.
 
+mod choices;
 mod jepsen;
+mod shapes;
+mod standard_form;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::fields::is_transaction;
+use self::choices::{A_LOCK, find_choice};
+pub use self::choices::{CHOICES, SEVERAL, SpecChoice};
+use self::shapes::ValueShapes;
+pub use self::standard_form::forget_repeated_amounts;
+use self::standard_form::{rename_all, standardize};
 use crate::objects::{self, canonical_name};
-use crate::synonyms::normalize;
-use crate::{Answer, Event, Header, History, Kind, Process, Value};
+use crate::{Event, Header, History, Process, Value};
 
-/// The shapes of the values of all clients' operations.
-#[derive(Default)]
-struct ValueShapes {
-    /// True if some operation has a value, and each such value is a transaction.
-    are_transactions: bool,
-    /// True if a completed read found several values.
-    reads_several: bool,
-    /// True if an operation other than a read or a cas has several values.
-    writes_several: bool,
-    /// True if some value is a map, as those of a bank are.
-    has_maps: bool,
-    /// True if some transaction appends to a list.
-    appends: bool,
-    /// True if messages are sent and polled with their offsets.
-    has_offsets: bool,
-}
+/// The reason for a placeholder, which is no guess.
+const NO_REASON: &str = "";
 
-/// Guesses the workload, and records it in the header with the reason. The first stage that applies
-/// decides:
-///
-/// 1. The workloads of Jepsen and Maelstrom that have their own way to write operations.
-/// 2. A semaphore, if a field names one.
-/// 3. Operations that fit several objects, so that the user has to choose.
-/// 4. All others. The operations get their standard names, such as `enqueue` for `offer`, and those
-///    decide.
+/// Guesses the workload, and records it in the header with the reason.
 ///
 /// `hint` is the kind of object that the import has noticed: `queue`, `stack` or `semaphore` if a
 /// field has that name, or `set` for Redis' commands `SADD` and `SREM`.
 pub(super) fn guess(history: &mut History, hint: Option<&str>) {
+    // Some workloads of Jepsen and Maelstrom have their own way to write operations.
     if let Some((workload, because)) = jepsen::recognize(history) {
         set_workload(history, workload, because);
         return;
@@ -70,47 +46,31 @@ pub(super) fn guess(history: &mut History, hint: Option<&str>) {
     jepsen::name_accounts(history);
     jepsen::forget_holders(history);
 
-    // Stage 2.
     let functions = operation_names(history);
     if hint == Some("semaphore") && are_lock_calls(&functions) {
         set_workload(history, "semaphore", "a field names a semaphore");
         return;
     }
 
-    // Stage 3. A field named `queue` or `stack` has already made the choice.
+    // Leave the choice to the user, unless a field named `queue` or `stack` has already made it.
     let has_keys = history.client_events().any(|event| event.key.is_some());
     let hinted_object = hinted_object(hint, &functions);
-    let choice = find_choice(&functions, has_keys).filter(|_| hinted_object.is_none());
-    if let Some(choice) = choice
-        && !is_lock_with_values(choice, history)
+    if hinted_object.is_none()
+        && let Some(choice) = find_choice(&functions, has_keys)
     {
-        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release, so they
-        // need no question. Test this first, because the renaming replaces these names.
-        let is_gos_mutex = functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
-        if choice.workload == A_LOCK {
-            rename_all(history, objects::LOCK);
+        if choice.workload != A_LOCK {
+            set_workload(history, choice.workload, NO_REASON);
+            return;
         }
-        if is_gos_mutex {
-            set_workload(history, "mutex", "its operations are Lock and Unlock");
-        } else {
-            // The placeholder is no guess, so it has no reason.
-            set_workload(history, choice.workload, "");
+        // The choice is among locks without values. Values may be fencing tokens, so such a lock
+        // goes on like any other object, and `verify` finds its specification.
+        if history.client_events().all(|it| it.value == Value::Null) {
+            guess_plain_lock(history);
+            return;
         }
-        return;
     }
 
-    // Stage 4.
-    drop_versions(history);
-    let shapes = ValueShapes::infer(history);
-    if shapes.has_offsets {
-        rename_all(history, objects::OFFSET_LOG);
-    } else if let Some(object) = hinted_object.or_else(|| object_with_synonyms(history)) {
-        let note = rename_all(history, object);
-        history.notes.extend(note);
-    }
-    if shapes.are_transactions {
-        clients_mut(history).for_each(name_as_elle);
-    }
+    standardize(history, hinted_object);
     let is_redis_set = hint == Some("set");
     let (workload, because) = name_workload(history, is_redis_set);
     if workload == "rmw-register" {
@@ -119,14 +79,30 @@ pub(super) fn guess(history: &mut History, hint: Option<&str>) {
     (history.header, history.because) = (Header::new(&workload), Some(because));
 }
 
+/// Records the workload of a lock without values, and gives its operations their standard names.
+fn guess_plain_lock(history: &mut History) {
+    // `Lock` and `Unlock` are the names of Go's mutex, which any client may release, so they need
+    // no question. The renaming replaces these names, so test them first.
+    let is_gos_mutex = history
+        .client_events()
+        .all(|it| matches!(&*it.f, "Lock" | "Unlock"));
+    rename_all(history, objects::LOCK);
+
+    if is_gos_mutex {
+        set_workload(history, "mutex", "its operations are Lock and Unlock");
+    } else {
+        set_workload(history, A_LOCK, NO_REASON);
+    }
+}
+
 /// Records a workload, and the reason that the report gives for it.
 fn set_workload(history: &mut History, workload: &str, because: &str) {
     history.header = Header::new(workload);
     history.because = Some(because.to_owned());
 }
 
-/// Returns the operations of a queue or a stack, if the hint names one and all the history's
-/// operations fit it.
+/// Returns the standard names of a queue's or a stack's operations, if the hint names that object
+/// and all the history's operations fit it.
 fn hinted_object(
     hint: Option<&str>,
     functions: &BTreeSet<&str>,
@@ -142,92 +118,13 @@ fn hinted_object(
     do_all_fit.then_some(object)
 }
 
-/// Returns true if the choice is among plain locks, but the history has values. Those may be
-/// fencing tokens, which make the lock another kind of object.
-fn is_lock_with_values(choice: &SpecChoice, history: &History) -> bool {
-    choice.workload == A_LOCK && history.client_events().any(|it| it.value != Value::Null)
-}
-
 fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
     let is_lock_call = |f: &&str| canonical_name(objects::LOCK, f).is_some();
     functions.iter().all(is_lock_call)
 }
 
-/// Prepares a history that was read from another tool's file for `rmw-register`, whose `add`
-/// returns the new value. In many files it only repeats its amount.
-pub fn forget_repeated_amounts(history: &mut History) {
-    // The import sets this flag if no completion of an `add` in the file has the new value.
-    if !history.repeats_amounts {
-        return;
-    }
-    for event in clients_mut(history) {
-        if event.kind == Kind::Ok && event.f == "add" {
-            event.value = Value::Null;
-        }
-    }
-}
-
-/// Reduces reads of `[value, version]` to the value, in a history of plain reads and writes.
-///
-/// A read of `[5, 3]` may instead be a set with two elements. So the versions are dropped only if
-/// some pair cannot be a set: no client wrote its second element, or both elements are equal.
-fn drop_versions(history: &mut History) {
-    let events = || history.client_events();
-    let writes = events().filter(|it| it.kind == Kind::Invoke && it.f != "read");
-    let written: BTreeSet<&Value> = writes.map(|it| &it.value).collect();
-    let is_register = events().all(|it| matches!(&*it.f, "read" | "write"));
-    // If clients write lists, a pair may simply be a value.
-    if !is_register || written.iter().any(|it| matches!(it, Value::List(_))) {
-        return;
-    }
-
-    // Every list must be a known value with a number.
-    let is_known = |value: &Value| *value == Value::Null || written.contains(value);
-    let mut has_sure_version = false;
-    for event in events().filter(|it| it.kind == Kind::Ok) {
-        let Value::List(both) = &event.value else {
-            continue;
-        };
-        let [value, version @ Value::Int(_)] = &both[..] else {
-            return;
-        };
-        if !is_known(value) {
-            return;
-        }
-        has_sure_version |= value == version || !is_known(version);
-    }
-    if !has_sure_version {
-        return;
-    }
-
-    for event in clients_mut(history) {
-        if let (Value::List(both), Kind::Ok) = (&mut event.value, event.kind) {
-            event.value = both.swap_remove(0);
-        }
-    }
-    let note = "reads return the value and its version, which was not checked";
-    history.add_note(note);
-}
-
 fn operation_names(history: &History) -> BTreeSet<&str> {
     history.client_events().map(|event| &*event.f).collect()
-}
-
-/// Gives all operations the standard names of an object. Returns a note on those that had other
-/// words.
-fn rename_all(history: &mut History, object: &[&'static str]) -> Option<String> {
-    let with_usual = |f: &str| Some((f.to_owned(), canonical_name(object, f)?));
-    let functions = operation_names(history).into_iter();
-    let names: BTreeMap<String, &str> = functions.filter_map(with_usual).collect();
-    for event in clients_mut(history) {
-        if let Some(usual) = names.get(&event.f) {
-            event.f = (*usual).to_owned();
-        }
-    }
-    let others = names.iter().filter(|(f, it)| !f.eq_ignore_ascii_case(it));
-    let note = |(f, usual)| format!("{f} treated as {usual}");
-    let notes: Vec<String> = others.map(note).collect();
-    (!notes.is_empty()).then(|| notes.join(", "))
 }
 
 fn clients_mut(history: &mut History) -> impl Iterator<Item = &mut Event> {
@@ -235,54 +132,8 @@ fn clients_mut(history: &mut History) -> impl Iterator<Item = &mut Event> {
     events.filter(|event| event.process != Process::Nemesis)
 }
 
-impl ValueShapes {
-    fn infer(history: &History) -> ValueShapes {
-        let mut shapes = ValueShapes::default();
-        // True if some value belongs to an operation that is not a transaction.
-        let mut has_other_values = false;
-        for event in history.client_events() {
-            match &event.value {
-                Value::Null => continue,
-                Value::List(all) if is_log(&event.f, all) => shapes.has_offsets = true,
-                Value::List(micros) if !micros.is_empty() && is_transaction(&event.value) => {
-                    shapes.are_transactions = true;
-                    shapes.appends |= micros.iter().any(is_append);
-                    continue;
-                }
-                Value::List(_) if event.f == "read" => {
-                    shapes.reads_several |= event.kind == Kind::Ok
-                }
-                Value::List(_) => shapes.writes_several |= event.f != "cas",
-                Value::Map(_) => shapes.has_maps = true,
-                _ => {}
-            }
-            // A `txn` with any other list, such as an empty one, is still a transaction.
-            let is_txn_with_list = event.f == "txn" && event.value.as_list().is_some();
-            has_other_values |= !is_txn_with_list;
-        }
-        shapes.are_transactions &= !has_other_values && !shapes.has_offsets;
-        shapes
-    }
-}
-
-/// Returns true if messages of a log are sent or polled, each with its offset.
-fn is_log(f: &str, all: &[Value]) -> bool {
-    let is_one = |one: &Value| match one.as_list() {
-        // A micro-operation of Jepsen's Kafka test, such as `["send", key, message]`.
-        Some([Value::Text(f), ..]) => f == "send" || f == "poll",
-        // A polled `[offset, message]`.
-        Some([Value::Int(_), _]) => f == "poll" || f == "consume",
-        _ => false,
-    };
-    !all.is_empty() && all.iter().all(is_one)
-}
-
-fn is_append(micro: &Value) -> bool {
-    matches!(micro, Value::List(parts) if parts.first() == Some(&Value::from("append")))
-}
-
-/// Returns the workload that records such operations, and the reason. If none fits, returns the
-/// operations' own names, which no checker accepts.
+/// Returns the workload of a history in standard form, and the reason. The first case that fits
+/// decides. If none does, the workload is the list of the operations' names.
 fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
     let (functions, shapes) = (operation_names(history), ValueShapes::infer(history));
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
@@ -292,7 +143,6 @@ fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
     let more = if functions.len() > 6 { ", …" } else { "" };
     let names = names.join(", ") + more;
 
-    // The first case that fits decides.
     let because_they_are = |what: &str| format!("its operations are {what}");
 
     let (workload, because) = if is_redis_set {
@@ -337,150 +187,6 @@ fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
         (names.as_str(), because_they_are(&names))
     };
     (workload.to_owned(), because)
-}
-
-/// The workload of writes with one value and reads of several. The user has to name the object.
-pub const SEVERAL: &str = "writes of one value, reads of several";
-
-// The other placeholders in `CHOICES`.
-const STACK_OR_QUEUE: &str = "a stack or a queue";
-const QUEUE_OR_REGISTER: &str = "a queue or a register";
-const A_LOCK: &str = "a lock";
-const ACCOUNTS: &str = "accounts";
-
-/// Operations that several objects share. The user has to choose one.
-#[derive(Debug)]
-pub struct SpecChoice {
-    /// The placeholder that the header has as its workload.
-    pub workload: &'static str,
-    /// The question to the user.
-    pub question: &'static str,
-    /// The possible specifications.
-    pub specs: &'static [&'static str],
-}
-
-impl SpecChoice {
-    /// Returns the possible answers to the question.
-    pub fn answers(&self) -> Vec<Answer> {
-        let specs = self.specs.iter();
-        let specs = specs.map(|it| Answer::from(crate::Choice::Spec((*it).to_owned())));
-        if self.workload != ACCOUNTS {
-            return specs.collect();
-        }
-
-        // Offer two answers for the initial balance: 0, or unknown (`None`) until the first reads.
-        let balances = [Some(Value::Int(0)), None].map(crate::Choice::Initial);
-        let with_each = |spec: Answer| balances.clone().map(|it| spec.clone().and(&it.into()));
-        specs.flat_map(with_each).collect()
-    }
-}
-
-/// All cases in which the user has to choose the object.
-pub const CHOICES: [SpecChoice; 5] = [
-    SpecChoice {
-        workload: SEVERAL,
-        question: "writes have one value but reads return several, so this is not a register; is \
-            it a set, whose reads return everything that was written?",
-        specs: &["set"],
-    },
-    SpecChoice {
-        workload: STACK_OR_QUEUE,
-        question: "does the value that was pushed last come out first, as from a stack, or last, \
-            as from a queue?",
-        specs: &["stack", "queue"],
-    },
-    SpecChoice {
-        workload: QUEUE_OR_REGISTER,
-        question: "do put and get without a key use a queue, which returns each value once, or a \
-                   register?",
-        specs: &["queue", "total-queue", "register"],
-    },
-    SpecChoice {
-        workload: ACCOUNTS,
-        question: "how much does an account hold before the first deposit or withdrawal: nothing \
-            (0), or what the first reads tell?",
-        specs: &["counter"],
-    },
-    SpecChoice {
-        workload: A_LOCK,
-        question: "may anybody release this lock (mutex), only its holder (owned-mutex), or may its \
-            holder also take it again (reentrant-mutex)?",
-        specs: &["mutex", "owned-mutex", "reentrant-mutex"],
-    },
-];
-
-/// Returns the choice that operations of these names leave to the user, if any.
-fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static SpecChoice> {
-    let names: BTreeSet<String> = functions.iter().map(|f| normalize(f)).collect();
-    // True if the history has both operations, and no others but `peek`.
-    let are_only = |both: [&str; 2]| {
-        both.iter().all(|f| names.contains(*f))
-            && names.iter().all(|f| both.contains(&&**f) || f == "peek")
-    };
-    let placeholder = if are_only(["push", "pop"]) || are_only(["append", "pop"]) {
-        STACK_OR_QUEUE
-    } else if !has_keys && are_only(["put", "get"]) {
-        QUEUE_OR_REGISTER
-    } else if are_only(["add", "balance"]) {
-        // The import has already turned `deposit` and `withdraw` into `add`.
-        ACCOUNTS
-    } else if !names.is_empty() && names.iter().all(|f| f == "lock" || f == "unlock") {
-        A_LOCK
-    } else {
-        return None;
-    };
-    CHOICES.iter().find(|choice| choice.workload == placeholder)
-}
-
-/// Returns the object to whose standard names the operations should be renamed: the first that has
-/// them all, under synonyms or in another case. Returns `None` if there is none, or if they already
-/// have the standard names of some object.
-fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
-    let functions = operation_names(history);
-    // Without offsets, messages are those of a queue.
-    let has_no_offsets = |object: &&[&str]| *object != objects::OFFSET_LOG;
-    let all = || objects::ALL.into_iter().filter(has_no_offsets);
-    if all().any(|object| functions.iter().all(|f| object.contains(f))) {
-        return None;
-    }
-
-    // Prefer an object whose names differ only in case.
-    let lower_case: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
-    let fits_in_lower_case =
-        |object: &&[&str]| lower_case.iter().all(|f| object.contains(&f.as_str()));
-    let fits_by_synonyms = |object: &&[&'static str]| {
-        let mut names = functions.iter().map(|f| canonical_name(object, f));
-        // `RMW_REGISTER` has all operations of a counter, and comes first. Leave a pure counter to
-        // `COUNTER`.
-        let is_counter_as_register = *object == objects::RMW_REGISTER
-            && names
-                .clone()
-                .flatten()
-                .all(|f| objects::COUNTER.contains(&f));
-        !is_counter_as_register && names.all(|f| f.is_some())
-    };
-    all()
-        .find(fits_in_lower_case)
-        .or_else(|| all().find(fits_by_synonyms))
-}
-
-/// Renames Knossos's micro-operations to Elle's, and gives a read without a result the result nil.
-fn name_as_elle(event: &mut Event) {
-    "txn".clone_into(&mut event.f);
-    let Value::List(micros) = &mut event.value else {
-        return;
-    };
-    for micro in micros {
-        let Value::List(parts) = micro else { continue };
-        match parts.first().and_then(Value::as_text) {
-            Some("read") => parts[0] = "r".into(),
-            Some("write") => parts[0] = "w".into(),
-            _ => {}
-        }
-        if parts.len() == 2 && parts[0] == Value::from("r") {
-            parts.push(Value::Null);
-        }
-    }
 }
 
 #[doc(hidden)] // former names

@@ -8,19 +8,19 @@
 //! - The other has a record for each *whole* operation, with its start and its end. `order_calls`
 //!   orders these.
 //!
-//! A packed event has only 32 bits for its client. But clients that the file calls by a name are
-//! numbered from [`FIRST_NAMED`], which needs more. So this *offset* is subtracted for packing, and
-//! added again for ordering. That works only if all clients have names, or none has.
+//! The `Packer` receives the result. Its *outline* is the rest of the history: the header, notes
+//! and faults. Its *sources* give the line of each record, in the order of the file, and their
+//! `order` maps each event to its record.
 //!
-//! The *outline* is the rest of the history: its header, notes and faults. A *session* is a
-//! sequence of one client's operations that becomes one process. As in the parent module, `None`
-//! means that the file must be read again without batches, with all records in memory.
+//! A result of `None` means that the file must be read again without batches.
+
+mod repeats;
 
 use crate::formats::calls::{self, CallSpan};
 use crate::formats::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
 use crate::formats::import;
 use crate::formats::order::events::{EventLog, Mark};
-use crate::formats::order::{self, SessionMap, Sessions};
+use crate::formats::order::{self, SessionMap};
 use crate::formats::times::event_time;
 use crate::packed::{EventParts, PackedEvent, Packer};
 use crate::{Kind, Process, Value};
@@ -30,20 +30,42 @@ const NEMESIS: u32 = u32::MAX;
 
 #[derive(Default)]
 pub(super) struct PendingEvents {
-    /// The events, in the order of the file. A whole operation has two.
+    /// The events, in the order of the file. A whole operation has two. Only a file of single
+    /// events has placeholders for faults here.
     ///
-    /// In a file of single events, each holds its client in the field `process`, without the
-    /// offset.
+    /// A single event holds its client in the field `process`, without the offset of its
+    /// `Numbering`.
     events: Vec<PackedEvent>,
-    /// True if the file calls some client by a number.
-    has_numbered_client: bool,
-    /// True if the file calls some client by a name.
-    has_named_client: bool,
+    /// True if some client's number is below `FIRST_NAMED`.
+    has_low_client: bool,
+    /// True if some client's number is `FIRST_NAMED` or above.
+    has_high_client: bool,
     /// True if some single event has no time.
     lacks_times: bool,
     /// The times of the operations, if each record is a whole operation. A call's `place` is its
     /// position in the file, which stays the same when the calls are sorted.
     calls: Vec<CallSpan>,
+}
+
+/// The way in which a file refers to its clients.
+#[derive(Clone, Copy)]
+enum Numbering {
+    /// All clients have numbers, which they keep.
+    Numbers,
+    /// All clients have names, which the import numbers from `FIRST_NAMED`. That is too large for
+    /// the 32 bits of a packed event, so events are packed without this *offset*. Ordering uses the
+    /// import's numbers, with the offset. The finished history counts named clients from 0, without
+    /// it.
+    Names,
+}
+
+impl Numbering {
+    fn offset(self) -> u64 {
+        match self {
+            Numbering::Numbers => 0,
+            Numbering::Names => FIRST_NAMED,
+        }
+    }
 }
 
 impl PendingEvents {
@@ -53,6 +75,7 @@ impl PendingEvents {
         size_of_val(&*self.events) + self.calls.len() * size_of::<(CallSpan, [PackedEvent; 2])>()
     }
 
+    /// Packs a fault. Only for a file of single events.
     pub(super) fn add_fault(&mut self, record: OpRecord, packer: &mut Packer) {
         let source = record.source();
         packer.sources_mut().push(source);
@@ -70,8 +93,8 @@ impl PendingEvents {
         // Only whole operations can lack a client. Their processes are assigned later, from
         // `calls`.
         let client = record.client_number().unwrap_or(0);
-        self.has_numbered_client |= client < FIRST_NAMED;
-        self.has_named_client |= client >= FIRST_NAMED;
+        self.has_low_client |= client < FIRST_NAMED;
+        self.has_high_client |= client >= FIRST_NAMED;
         packer.sources_mut().push(record.source());
         if record.part == RecordPart::Whole {
             self.calls
@@ -102,17 +125,7 @@ impl PendingEvents {
 
     /// Puts the events in order, and makes them the history of `packer`.
     pub(super) fn put_in_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<()> {
-        // Without their offset, named clients have small numbers, which may clash with those of
-        // numbered clients. So give up on a file with both. `parsed.clients` has the names.
-        let file_has_names = !parsed.clients.is_empty();
-        let offset = if !file_has_names && !self.has_named_client {
-            0
-        } else if file_has_names && !self.has_numbered_client {
-            FIRST_NAMED
-        } else {
-            return None;
-        };
-
+        let offset = self.numbering(parsed)?.offset();
         let sessions = if parsed.decisions.are_whole {
             self.order_calls(offset, parsed, packer)?
         } else {
@@ -120,6 +133,17 @@ impl PendingEvents {
         };
         import::name_processes(&mut packer.outline, &parsed.clients, &sessions);
         Some(())
+    }
+
+    /// Returns `None` for a file that has both names and numbers, which would clash without the
+    /// offset. Also returns `None` if a client's own number is as large as those of named clients.
+    fn numbering(&self, parsed: &RecordSet) -> Option<Numbering> {
+        let has_names = !parsed.clients.is_empty();
+        match (has_names, self.has_low_client, self.has_high_client) {
+            (false, _, false) => Some(Numbering::Numbers),
+            (true, false, _) => Some(Numbering::Names),
+            _ => None,
+        }
     }
 
     /// Orders a log that has a record for each event.
@@ -149,39 +173,34 @@ impl PendingEvents {
         }
         arrangement.apply(&mut self.events);
 
-        // `positions` has the old position of each event, and is empty if none has moved. The
-        // faults in the outline still have their old positions, so give them the new ones.
+        // `positions` has the old position of each event, and is empty if none has moved.
         if !arrangement.positions.is_empty() {
-            packer.outline.order_by_time();
-            let placeholders = self
-                .events
-                .iter()
-                .zip(0..)
-                .filter(|(it, _)| it.process == NEMESIS);
-            for (fault, (_, index)) in packer.outline.events.iter_mut().zip(placeholders) {
-                fault.index = index;
-            }
+            self.renumber_faults(packer);
         }
-
         packer.sources_mut().order = std::mem::take(&mut arrangement.positions);
 
-        let mut sessions = Sessions::new(self.events.iter().filter_map(|it| mark_of(it).client));
+        let clients = self.events.iter().filter_map(|it| mark_of(it).client);
+        let mut processes = arrangement.into_processes(clients);
         packer.add_all(self.events, |at, event| {
             let Some(client) = mark_of(event).client else {
                 return Process::Nemesis;
             };
-            // For some logs, `arrange` pairs the events into calls and orders those. It has then
-            // chosen the processes too.
-            let process = arrangement
-                .process_at(at)
-                .unwrap_or_else(|| sessions.process_of(client, event.kind));
-            Process::Client(process - offset)
+            Process::Client(processes.of_event(at, client, event.kind) - offset)
         })?;
-        Some(
-            arrangement
-                .into_sessions()
-                .unwrap_or_else(|| sessions.finish(&mut packer.outline)),
-        )
+        Some(processes.finish(&mut packer.outline))
+    }
+
+    /// Gives the faults in the outline the new positions of their placeholders.
+    fn renumber_faults(&self, packer: &mut Packer) {
+        packer.outline.order_by_time();
+        let placeholders = self
+            .events
+            .iter()
+            .zip(0..)
+            .filter(|(it, _)| it.process == NEMESIS);
+        for (fault, (_, index)) in packer.outline.events.iter_mut().zip(placeholders) {
+            fault.index = index;
+        }
     }
 
     /// Orders a log that has one record for each operation.
@@ -206,91 +225,11 @@ impl PendingEvents {
         Some(sessions)
     }
 
-    /// Returns the invocation and the completion of a whole operation.
+    /// Returns the invocation and the completion of a whole operation. A file of whole operations
+    /// has no placeholders, so each call has exactly two entries in `events`.
     fn events_of(&self, call: &CallSpan) -> [PackedEvent; 2] {
         let first = 2 * call.place as usize;
         [self.events[first], self.events[first + 1]]
-    }
-
-    /// Handles the calls that repeat an earlier line, which may have been collected twice. The
-    /// user's choice is in `drops_duplicates`: `Some(true)` drops them, and `Some(false)` keeps
-    /// them. `None` keeps them too, and adds a question for the user to the history.
-    fn handle_repeats(
-        &mut self,
-        is_coarse: bool,
-        parsed: &RecordSet,
-        packer: &mut Packer,
-    ) -> Option<()> {
-        let drops_duplicates = parsed.words.meanings.drops_duplicates;
-        if drops_duplicates == Some(false) {
-            return Some(());
-        }
-        let mut repeats = self.find_repeats(parsed, packer);
-        repeats.sort_unstable_by_key(|it| it.place);
-        let Some(first) = repeats.first() else {
-            return Some(());
-        };
-
-        // `parsed.request` is set if the file has a field with the ids of requests. Packed calls
-        // have lost their ids, which may tell them apart.
-        if parsed.request.is_some() {
-            return None;
-        }
-        if drops_duplicates == Some(true) {
-            let is_repeat = |call: &CallSpan| {
-                repeats
-                    .binary_search_by_key(&call.place, |it| it.place)
-                    .is_ok()
-            };
-            self.calls.retain(|it| !is_repeat(it));
-            return Some(());
-        }
-
-        let is_common = |call| {
-            let f = packer.function_of(&self.events_of(call)[0]);
-            import::is_common_repeat(f, call, parsed.decisions.slack)
-        };
-        // Two real calls can easily have equal lines if the clock is coarse, or if the calls are
-        // reads or too quick for the clock. The repeats are then harmless, and the user is asked
-        // about them only if the history is invalid.
-        let is_harmless = is_coarse || repeats.iter().all(is_common);
-        let line = packer.sources_mut().of_event(first.place).line;
-        let line = packer.outline.files.describe(line as usize);
-        packer
-            .outline
-            .ask(import::ask_about_repeat(&line, is_harmless));
-        Some(())
-    }
-
-    /// Returns the calls that repeat an earlier line. The calls must be sorted by their times and
-    /// clients.
-    fn find_repeats(&self, parsed: &RecordSet, packer: &Packer) -> Vec<CallSpan> {
-        let moment_of = |call: &CallSpan| (call.begin, call.end, call.client);
-        let content_of = |call: &CallSpan| {
-            let record = packer.sources().of_event(call.place).record;
-            let events = self.events_of(call).map(|event| packer.content_of(&event));
-            (events, parsed.written_duration(record))
-        };
-
-        let (mut repeats, mut contents) = (Vec::new(), Vec::new());
-        let moments = self
-            .calls
-            .chunk_by(|one, next| moment_of(one) == moment_of(next));
-        for calls in moments.filter(|it| it.len() > 1) {
-            contents.clear();
-            contents.extend(calls.iter().map(|it| (content_of(it), it)));
-            contents.sort_unstable_by(|(content, call), (other_content, other_call)| {
-                (content, call.place).cmp(&(other_content, other_call.place))
-            });
-
-            for both in contents.windows(2) {
-                let ((earlier_content, _), (content, call)) = (&both[0], &both[1]);
-                if content == earlier_content {
-                    repeats.push(**call);
-                }
-            }
-        }
-        repeats
     }
 }
 

@@ -1,9 +1,11 @@
 //! Tests that packing a file in batches gives the same history as reading it whole.
 
+use std::hash::BuildHasher;
 use std::path::Path;
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use rustc_hash::FxBuildHasher;
 
 use super::*;
 use crate::formats::edn::to_edn;

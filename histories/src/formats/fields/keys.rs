@@ -8,9 +8,8 @@
 //! - All calls are invocations of `read`, `write` or `cas`, as in Jepsen's tests of registers.
 //! - Some call makes no sense without a key, such as a read that is invoked with `[1 nil]`.
 //!
-//! A record is an invocation (`Begin`), a completion (`End`), or a whole operation (`Whole`). A
-//! whole operation has its argument in `value`, and its response in `answer`. A *call* is an
-//! invocation or a whole operation. A *step* is a micro-operation of a transaction.
+//! A *call* is the record of an invocation (`Begin`) or of a whole operation (`Whole`), but not of
+//! a completion (`End`). A *step* is a micro-operation of a transaction.
 //!
 //! | call | key | value |
 //! |---|---|---|
@@ -23,6 +22,17 @@
 use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
 use crate::Value;
+
+/// The result of splitting one record.
+#[derive(PartialEq)]
+pub(in crate::formats) enum Split {
+    Done,
+    /// The record is a fault, or a completion that does not repeat the tuple.
+    NotNeeded,
+    /// The record is a call without a tuple, so the file has no tuples after all. That can happen
+    /// only in a long file, where an earlier batch of records has decided.
+    Impossible,
+}
 
 /// Splits each tuple into a key and a value. Returns false if the values are not tuples.
 pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
@@ -37,22 +47,17 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
     true
 }
 
-/// Splits one record of a file with tuples. Returns false if it is a call without a tuple, which
-/// shows that the file has no tuples after all. That can happen in a long file, where an earlier
-/// batch of records has decided.
-pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: bool) -> bool {
-    if record.is_nemesis() {
-        return true;
+/// Splits one record of a file with tuples.
+pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: bool) -> Split {
+    let is_call = record.part != End;
+    if record.is_nemesis() || (!is_call && !has_tuple(record)) {
+        return Split::NotNeeded;
     }
-    let is_completion = record.part == End;
-    let is_call_with_key = !is_completion && record.key.is_some();
-    if is_call_with_key || tuple_value(record).is_none() {
-        // There is nothing to split. That is fine for a completion, which need not repeat the
-        // tuple.
-        return is_completion;
+    if is_call && (record.key.is_some() || !has_tuple(record)) {
+        return Split::Impossible;
     }
     let Some((key, value)) = record.value.take().and_then(split_tuple) else {
-        return false;
+        return Split::Impossible;
     };
 
     // The response of a whole operation may repeat the key.
@@ -70,7 +75,7 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
     } else if key != Value::Null {
         record.key = Some(key);
     }
-    true
+    Split::Done
 }
 
 /// Gives each key its own registers: `x` becomes `[key x]`. The checker takes all transactions
@@ -96,14 +101,13 @@ fn calls(records: &[OpRecord]) -> impl Iterator<Item = &OpRecord> {
 
 /// Returns whether the values of a file are tuples, by the rules at the top of this file.
 fn have_tuples(records: &[OpRecord]) -> bool {
-    let may_all_be_tuples =
-        calls(records).all(|call| call.key.is_none() && tuple_value(call).is_some());
+    let may_all_be_tuples = calls(records).all(|call| call.key.is_none() && has_tuple(call));
     if !may_all_be_tuples || calls(records).all(begins_with_nil) {
         return false;
     }
 
-    // Only invocations count here. A whole read may have its response in `value`, so a pair there
-    // may simply be the value that it found.
+    // Only invocations count here. In the whole operation `{"op":"read","value":[1,5]}`, the pair
+    // may simply be the value that the read found.
     let are_register_invocations = calls(records)
         .all(|call| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas"));
     are_register_invocations || calls(records).any(shows_key)
@@ -117,43 +121,43 @@ fn begins_with_nil(call: &OpRecord) -> bool {
     matches!(parts, Some([Value::Null, ..]))
 }
 
-/// Returns true if a call's value is `[key transaction]`.
+/// Returns true if a call's tuple is `[key transaction]`.
 fn holds_steps(call: &OpRecord) -> bool {
-    let steps = tuple_value(call).and_then(Value::as_list);
-    steps.and_then(<[Value]>::first).is_some_and(is_step)
+    let parts = call.value.as_ref().and_then(Value::as_list);
+    let Some([_, Value::List(steps), ..]) = parts else {
+        return false;
+    };
+    steps.first().is_some_and(is_step)
 }
 
 /// Returns true if the value of a call makes no sense unless it contains a key.
 fn shows_key(call: &OpRecord) -> bool {
     match call.value.as_ref().and_then(Value::as_list) {
-        // `[key nil]`: a read takes no value, so the first part must be a key. In a whole read, the
-        // pair is surely the argument only if the response is in another field.
+        // `[key nil]`: a read takes no value, so the first part must be a key. But in a whole read
+        // without another field for the response, the pair may be that response.
         Some([_, Value::Null]) => {
             let is_answered_read = call.f == "read" && call.answer.is_some();
             call.part == Begin || is_answered_read
         }
         // `[key old new]`: a cas takes only two values. Invocations of a cas are left to the rule
         // for registers in `have_tuples`.
-        Some([_, _, _]) => call.part == Whole,
+        Some([_, _, _]) if call.f == "cas" => call.part == Whole,
         _ => holds_steps(call),
     }
 }
 
-/// Returns the part after the key if a record's value has the shape of a tuple, and otherwise
-/// `None`. The tuple of a cas must have an old and a new value, so `cas [5 6]` is none.
-fn tuple_value(record: &OpRecord) -> Option<&Value> {
-    let is_cas = record.f == "cas" && record.part != End;
-    match record.value.as_ref()?.as_list()? {
+/// Returns true if a record's value has the shape of a tuple.
+fn has_tuple(record: &OpRecord) -> bool {
+    let is_cas_call = record.f == "cas" && record.part != End;
+    match record.value.as_ref().and_then(Value::as_list) {
         // A transaction of two steps is not a key with a value.
-        [first, _] if is_step(first) => None,
-        [_, steps] if record.f == "txn" => Some(steps).filter(|steps| is_transaction(steps)),
-        [_, both @ Value::List(old_new)] if is_cas => (old_new.len() == 2).then_some(both),
-        [_, _] if is_cas => None,
-        [_, value] => Some(value),
-        // `[key old new]` has no single second part. `old` stands in for it, and `split_tuple`
-        // keeps both.
-        [_, old, _] if record.f == "cas" => Some(old),
-        _ => None,
+        Some([first, _]) if is_step(first) => false,
+        Some([_, steps]) if record.f == "txn" => is_transaction(steps),
+        // A cas needs an old and a new value after its key, so `cas [5 6]` has no key.
+        Some([_, rest]) if is_cas_call => matches!(rest.as_list(), Some([_, _])),
+        Some([_, _]) => true,
+        Some([_, _, _]) => record.f == "cas",
+        _ => false,
     }
 }
 

@@ -17,25 +17,30 @@
 //!
 //! In case 5, sorting is not enough if there is a *tie*: one client ends a call, and another begins
 //! one at the same time. Any sequence puts one of these events first, which the log does not prove.
-//! The parent module solves that for whole calls. So the events are paired into calls, and ordered
-//! there. This may split a client into several processes, so that its calls can overlap.
+//! The events are then paired into calls, and ordered by the parent module.
 //!
-//! In this file, a *position* is the index of an event in the order of the lines.
-//! `sort_mixed_lines`, at the end, is a separate and earlier step of the import.
+//! | module | job |
+//! |---|---|
+//! | `signs` | finds ties, jumps back, joined logs and buffered lines |
+//! | `as_calls` | pairs the events into calls |
+//! | `arrangement` | holds the result |
 
-use rustc_hash::{FxHashMap, FxHashSet};
+mod arrangement;
+mod as_calls;
+mod signs;
 
-use super::{Evidence, RealOrder, SessionMap, Ties, note_coarseness, order_calls, order_events};
-use crate::formats::calls::CallSpan;
+use self::arrangement::Arrangement;
+pub(in crate::formats) use self::as_calls::sort_mixed_lines;
+pub(crate) use self::signs::TieFinder;
+use super::{Evidence, RealOrder, Ties};
 use crate::formats::fields::OpRecord;
-use crate::formats::source::ParseResult;
-use crate::formats::times::{RawTime, event_time};
+use crate::formats::times::event_time;
 use crate::{Choice, History, Kind, Question};
 
 const BY_LINES: Choice = Choice::Order(RealOrder::Lines);
 const BY_TIMES: Choice = Choice::Order(RealOrder::Times);
 
-/// An event, reduced to the facts that decide its position.
+/// An event, reduced to the facts that decide its place in the order.
 #[derive(Clone, Copy)]
 pub(in crate::formats) struct Mark {
     pub time: u64,
@@ -57,104 +62,97 @@ impl Mark {
 /// The events of a log, in the order of its lines.
 pub(in crate::formats) struct EventLog<'a> {
     pub count: usize,
-    /// Returns the event at a position below `count`.
+    /// Returns the event at a *position*: its index in the order of the lines.
     pub mark_at: &'a dyn Fn(usize) -> Mark,
     /// True if some event of a client has no time.
     pub lacks_times: bool,
 }
 
-/// The order that was chosen for the events of a log.
-#[derive(Default)]
-pub(in crate::formats) struct Arrangement {
-    /// `positions[i]` is the position in the file of the event that comes `i`-th. It is empty if
-    /// the lines stay in their order.
-    pub positions: Vec<u32>,
-    /// Set if the events were ordered as calls: the process of each event in the new order, and the
-    /// client of each process that was added.
-    processes: Option<(Vec<u64>, SessionMap)>,
-    /// The first event that is earlier than the previous one of its client. Either the clock or the
-    /// order of the lines is wrong then, and only the user knows which.
-    pub step_back: Option<usize>,
-}
-
-impl Arrangement {
-    pub(in crate::formats) fn process_at(&self, at: usize) -> Option<u64> {
-        self.processes.as_ref().map(|(processes, _)| processes[at])
-    }
-
-    pub(in crate::formats) fn into_sessions(self) -> Option<SessionMap> {
-        self.processes.map(|(_, sessions)| sessions)
-    }
-
-    /// Moves the events to their positions in place, by following the cycles of the permutation.
-    pub(in crate::formats) fn apply<T>(&self, events: &mut [T]) {
-        let mut is_placed = vec![false; self.positions.len()];
-        for first in 0..self.positions.len() {
-            let mut at = first;
-            while !std::mem::replace(&mut is_placed[at], true)
-                && self.positions[at] as usize != first
-            {
-                events.swap(at, self.positions[at] as usize);
-                at = self.positions[at] as usize;
-            }
-        }
-    }
-}
-
 impl EventLog<'_> {
-    /// Decides the order of the events, by the cases in the header. `evidence` is what is known
-    /// about the order apart from the times.
+    /// Decides the order of the events, by the cases in the header. `evidence` has the user's
+    /// `--order`, and the other facts about the order apart from the times.
     pub(in crate::formats) fn arrange(
         &self,
         evidence: &Evidence,
         history: &mut History,
     ) -> Arrangement {
-        let mut arrangement = Arrangement::default();
         let is_declared = evidence.declared.is_some();
         if evidence.declared == Some(RealOrder::Lines) {
-            return arrangement;
+            return Arrangement::by_lines();
         }
-
-        let times = self
-            .marks()
-            .filter(|it| it.client.is_some())
-            .map(|it| it.time);
-        // Case 2: Jepsen's index counts the events as they happen.
         if evidence.is_indexed && !is_declared {
-            if !self.lacks_times && !times.is_sorted() && self.count_joins() > 0 {
-                let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
-                history.ask(Question::new(topic, [BY_LINES, BY_TIMES]));
-            }
-            return arrangement;
+            self.question_index(history);
+            return Arrangement::by_lines();
+        }
+        if self.lacks_times || self.times().all(|time| time == 0) {
+            self.question_untimed_lines(evidence, history);
+            return Arrangement::by_lines();
         }
 
-        // Case 3: without usable times, only the lines give an order.
-        if self.lacks_times || times.clone().all(|time| time == 0) {
-            // If that order is not real, it may cause a false violation.
-            if evidence.has_several_files {
-                let topic = "whether each file began after the one before: they have no times";
-                ask_to_confirm_lines(topic, history);
-            } else if !times.filter(|time| *time > 0).is_sorted() {
-                let topic = "whether the order of the lines is real: some have no time, and other times go back";
-                ask_to_confirm_lines(topic, history);
-            }
-            return arrangement;
+        let time_order = self.time_order();
+        if let TimeOrder::ClientJumpsBack(position) = time_order
+            && !is_declared
+        {
+            return Arrangement::by_lines_despite(position);
         }
+        self.arrange_by_times(time_order, evidence, history)
+    }
 
-        // Case 4: a client's time jumps back.
-        let is_sorted = times.is_sorted();
-        let step_back = if is_sorted {
-            None
+    fn marks(&self) -> impl Iterator<Item = Mark> + Clone {
+        (0..self.count).map(self.mark_at)
+    }
+
+    /// Returns the times of the clients' events.
+    fn times(&self) -> impl Iterator<Item = u64> {
+        let of_clients = self.marks().filter(|it| it.client.is_some());
+        of_clients.map(|it| it.time)
+    }
+
+    fn time_order(&self) -> TimeOrder {
+        if self.times().is_sorted() {
+            return TimeOrder::Sorted;
+        }
+        self.find_step_back()
+            .map_or(TimeOrder::SortedPerClient, TimeOrder::ClientJumpsBack)
+    }
+
+    /// Case 2. Jepsen's index counts the events as they happen, unless logs were joined and
+    /// renumbered.
+    fn question_index(&self, history: &mut History) {
+        if !self.lacks_times && !self.times().is_sorted() && self.count_joins() > 0 {
+            let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
+            history.ask(Question::new(topic, [BY_LINES, BY_TIMES]));
+        }
+    }
+
+    /// Case 3. Only the lines give an order. If that order is not real, it may cause a false
+    /// violation.
+    fn question_untimed_lines(&self, evidence: &Evidence, history: &mut History) {
+        let topic = if evidence.has_several_files {
+            "whether each file began after the one before: they have no times"
+        } else if !self.times().filter(|time| *time > 0).is_sorted() {
+            "whether the order of the lines is real: some have no time, and other times go back"
         } else {
-            self.find_step_back()
+            return;
         };
-        if step_back.is_some() && !is_declared {
-            arrangement.step_back = step_back;
-            return arrangement;
-        }
+        // There is no other order to try, so the user has to confirm the lines.
+        history.ask(
+            Question::new(topic, [BY_LINES])
+                .only_if_invalid()
+                .open_ended(),
+        );
+    }
 
-        // Case 5: the times decide.
-        if !is_sorted {
+    /// Case 5.
+    fn arrange_by_times(
+        &self,
+        time_order: TimeOrder,
+        evidence: &Evidence,
+        history: &mut History,
+    ) -> Arrangement {
+        let is_declared = evidence.declared.is_some();
+        let mut arrangement = Arrangement::by_lines();
+        if time_order != TimeOrder::Sorted {
             self.note_sorting(is_declared, history);
             arrangement.positions = (0..self.count as u32).collect();
             arrangement
@@ -164,46 +162,28 @@ impl EventLog<'_> {
 
         // The sorted order is not certain in three cases:
         //
-        // - After a step back, sorting may have mixed up a client's starts and ends.
+        // - If a client's time jumps back, sorting may have mixed up its starts and ends.
         // - There are ties.
         // - Some clients' times have fewer digits than others, so 5 may be later than 5.3.
-        let is_order_open = step_back.is_some()
-            || self.has_ties(&arrangement.positions)
-            || evidence.has_mixed_resolutions();
+        let has_jump = matches!(time_order, TimeOrder::ClientJumpsBack(_));
+        let is_order_open =
+            has_jump || self.has_ties(&arrangement.positions) || evidence.has_mixed_resolutions();
         if !is_order_open {
             return arrangement;
         }
 
-        // `verify` first asks for any plausible order (`Ties::Guessed`), and the sorted order will
-        // do. `is_guessed` tells it that a violation may be due to the guess. It then reads the
-        // file again, without guessing.
-        if step_back.is_none() && evidence.ties() == Ties::Guessed {
+        if evidence.ties() == Ties::Guessed && !has_jump {
+            // The caller accepts any plausible order, and the sorted order will do. After a
+            // violation, `verify` reads the file again without guessing.
             history.open_order.is_guessed = true;
         } else if let Some(arranged) = self.arrange_as_calls(evidence, history) {
             arrangement = arranged;
         }
 
-        // Lines that are sorted by time may also have the real order within each tie.
-        if is_sorted && !is_declared {
-            let topic = "whether events with equal times happened in the order of their lines (file), \
-                                 or may have had any order (time)";
-            let question = Question::new(topic, [BY_LINES, BY_TIMES]);
-            // `OpenOrder` offers each question in two forms: with its answers as text, and as data.
-            history.open_order.doubt_about_lines = Some((&question).into());
-            history.open_order.about_lines = Some(question);
+        if time_order == TimeOrder::Sorted && !is_declared {
+            offer_question_about_ties(history);
         }
         arrangement
-    }
-
-    fn marks(&self) -> impl Iterator<Item = Mark> + Clone {
-        (0..self.count).map(self.mark_at)
-    }
-
-    /// Returns the position of the first event that is earlier than the previous one of its client.
-    fn find_step_back(&self) -> Option<usize> {
-        let mut latest = FxHashMap::default();
-        self.marks()
-            .position(|it| it.client.is_some() && latest.insert(it.client, it.time) > Some(it.time))
     }
 
     /// Tells the user that the lines were sorted by time. Also asks whether their own order is the
@@ -227,209 +207,31 @@ impl EventLog<'_> {
             // Buffered lines are in an arbitrary order, which may show a false violation. So if the
             // history is valid by its times, do not try the order of the lines.
             if self.has_buffered_lines() {
-                let (if_valid, is_open_ended) = (false, false);
-                question = question.limited_to(if_valid, is_open_ended);
+                question = question.only_if_invalid();
             }
             history.ask(question);
         }
     }
-
-    /// Returns true if the times prove that some line was written late.
-    ///
-    /// Take the lines `b at 50`, `a at 20`, `a at 30`. The second line follows the first, so it was
-    /// written at 50 or later. But `a` had its next event at 30, before that line was written. So
-    /// the line must have waited in a buffer.
-    fn has_buffered_lines(&self) -> bool {
-        let mut latest = 0;
-        // For each client, the earliest time at which its previous line can have been written.
-        let mut written_at = FxHashMap::default();
-        self.marks().filter(|it| it.client.is_some()).any(|it| {
-            latest = it.time.max(latest);
-            written_at.insert(it.client, latest) > Some(it.time)
-        })
-    }
-
-    /// Counts the *joins* in a file that concatenates several logs of one test: the positions at
-    /// which a further log begins.
-    ///
-    /// A join has two signs. No client of the previous log appears again, and the time goes
-    /// far back. Small steps back may also occur within one log, because several threads read one
-    /// clock. Published logs have steps of up to a millisecond.
-    fn count_joins(&self) -> usize {
-        let events = self
-            .marks()
-            .filter_map(|it| Some((it.client?, RawTime::from(it.time))));
-        let mut last_index_of = FxHashMap::default();
-        for (index, (client, _)) in events.clone().enumerate() {
-            last_index_of.insert(client, index);
-        }
-
-        // The current log extends at least to `log_end`, the last event of any of its clients. Its
-        // times so far range from `earliest` to `latest`.
-        let mut log_end = 0;
-        let (mut earliest, mut latest) = (RawTime::MAX, 0);
-        let mut joins = 0;
-        for (index, (client, time)) in events.enumerate() {
-            // This is negative if the time goes forward.
-            let back = latest - time;
-            // Logs of one test cover about the same times, so the next one begins near the start of
-            // the current one. The time must go back by at least half of the current log's range.
-            if index > log_end && back > 0 && back >= (latest - earliest) / 2 {
-                joins += 1;
-                (earliest, latest) = (RawTime::MAX, 0);
-            }
-            (earliest, latest) = (earliest.min(time), latest.max(time));
-            log_end = log_end.max(last_index_of.get(&client).copied().unwrap_or(0));
-        }
-        joins
-    }
-
-    /// Returns whether the log has a tie. `positions` is its order by time, as in `Arrangement`,
-    /// and so is empty if the lines are sorted already.
-    fn has_ties(&self, positions: &[u32]) -> bool {
-        let mut ties = TieFinder::default();
-        (0..self.count).any(|at| {
-            let position = positions.get(at).map_or(at, |it| *it as usize);
-            let Mark { time, client, kind } = (self.mark_at)(position);
-            client.is_some_and(|client| ties.is_tie(time, client, kind))
-        })
-    }
-
-    /// Pairs the events into calls, and lets the parent module order those. Returns `None` if the
-    /// events do not pair. The history is then refused later, with the offending line.
-    fn arrange_as_calls(&self, evidence: &Evidence, history: &mut History) -> Option<Arrangement> {
-        let (mut calls, ends) = self.pair_up()?;
-        // Warn if the clock is so coarse that it orders few calls.
-        note_coarseness(&mut calls, history);
-        let sessions = order_calls(&mut calls, evidence, history);
-
-        let mut events = Vec::with_capacity(self.count);
-        for (call_index, kind) in order_events(&calls) {
-            let call = &calls[call_index as usize];
-            let position = match kind {
-                Kind::Invoke => call.place,
-                _ => ends[call.place as usize],
-            };
-            events.push((call.time_of(kind), position, call.process()));
-        }
-        // Merge in the events of the nemesis. Their process is never used, so 0 stands in for it.
-        let faults = self.marks().zip(0..).filter(|(it, _)| it.client.is_none());
-        events.extend(faults.map(|(it, position)| (it.time, position, 0)));
-        events.sort_by_key(|(time, ..)| *time);
-
-        let (positions, processes) = events
-            .into_iter()
-            .map(|(_, position, process)| (position, process))
-            .unzip();
-        Some(Arrangement {
-            positions,
-            processes: Some((processes, sessions)),
-            step_back: None,
-        })
-    }
-
-    /// Pairs the events into calls, or returns `None` if they do not pair. The `place` of a call is
-    /// the position of its start. The second list has the position of its end at that index.
-    fn pair_up(&self) -> Option<(Vec<CallSpan>, Vec<u32>)> {
-        let mut calls: Vec<CallSpan> = Vec::new();
-        let mut ends = vec![0; self.count];
-        let mut open = FxHashMap::default();
-        for (Mark { time, client, kind }, position) in self.marks().zip(0..) {
-            if client.is_none() {
-                continue;
-            }
-            if kind == Kind::Invoke {
-                if open.insert(client, calls.len()).is_some() {
-                    return None;
-                }
-                calls.push(CallSpan {
-                    begin: time,
-                    end: None,
-                    client,
-                    outcome: Kind::Info,
-                    // `order_calls` fills in these two fields.
-                    takes_turn: false,
-                    turn_rank: 0,
-                    place: position,
-                });
-                continue;
-            }
-
-            let call = &mut calls[open.remove(&client)?];
-            if time < call.begin {
-                return None;
-            }
-            (call.end, call.outcome) = (Some(time), kind);
-            ends[call.place as usize] = position;
-        }
-        Some((calls, ends))
-    }
 }
 
-/// Asks whether the order of the lines is real, but only if the history turns out invalid. There is
-/// no other order to try, so the question is open-ended: the verdict stays unknown until the user
-/// confirms the lines.
-fn ask_to_confirm_lines(topic: &'static str, history: &mut History) {
-    let (if_valid, is_open_ended) = (false, true);
-    history.ask(Question::new(topic, [BY_LINES]).limited_to(if_valid, is_open_ended));
+/// The times of the events, in the order of their lines.
+#[derive(Clone, Copy, PartialEq)]
+enum TimeOrder {
+    Sorted,
+    /// The times go back, but only from one client to another.
+    SortedPerClient,
+    /// The event at this position is earlier than the previous event of its client.
+    ClientJumpsBack(usize),
 }
 
-/// Finds a tie: a start that follows another client's end, and has the same time.
-#[derive(Default)]
-pub(crate) struct TieFinder {
-    time: u64,
-    /// The first client with an end at this time.
-    ended: Option<u64>,
-    have_others_ended: bool,
-}
-
-impl TieFinder {
-    /// Returns true if this event is such a start. Events must arrive in the order of their times.
-    pub(crate) fn is_tie(&mut self, time: u64, client: u64, kind: Kind) -> bool {
-        if time != self.time {
-            *self = TieFinder {
-                time,
-                ..TieFinder::default()
-            };
-        }
-        let follows_other = self.have_others_ended || self.ended.is_some_and(|it| it != client);
-        if kind == Kind::Invoke {
-            return follows_other;
-        }
-
-        self.have_others_ended = follows_other;
-        self.ended.get_or_insert(client);
-        false
-    }
-}
-
-/// Sorts records by time if the order of their lines does not even pair each start with its end.
-/// The record of an event keeps its time in `begin`, even if it is an end.
-pub(in crate::formats) fn sort_mixed_lines(records: &mut [OpRecord]) -> ParseResult<()> {
-    let log = EventLog {
-        count: records.len(),
-        mark_at: &|at| Mark::of(&records[at]),
-        lacks_times: records.iter().any(|it| it.begin.is_none()),
-    };
-    if log.lacks_times || log.find_step_back().is_none() || log.pair_up().is_some() {
-        return Ok(());
-    }
-
-    // Viewers of logs export the newest line first.
-    if records.iter().rev().is_sorted_by_key(|it| it.begin) {
-        records.reverse();
-        return Ok(());
-    }
-
-    // Sorting cannot order two events of one client that have the same time.
-    let mut client_times = FxHashSet::default();
-    let mut of_clients = records.iter().filter(|it| !it.is_nemesis());
-    if let Some(ambiguous) = of_clients.find(|it| !client_times.insert((it.client, it.begin))) {
-        return Err(ambiguous.place.expected(
-            "the lines of each client in their order, or finer times: this one has the time of another, so \
-             it is unclear which start belongs to which end",
-        ));
-    }
-    records.sort_by_key(|it| it.begin);
-    Ok(())
+/// Offers the question whether lines that are sorted by time also have the real order within each
+/// tie. The history does not ask it: `verify` does, and only if its verdict needed another order of
+/// the tied events.
+fn offer_question_about_ties(history: &mut History) {
+    let topic = "whether events with equal times happened in the order of their lines (file), \
+                                 or may have had any order (time)";
+    let question = Question::new(topic, [BY_LINES, BY_TIMES]);
+    // `doubt_about_lines` is a copy for other programs, with the answers as text.
+    history.open_order.doubt_about_lines = Some((&question).into());
+    history.open_order.about_lines = Some(question);
 }

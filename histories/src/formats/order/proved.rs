@@ -15,20 +15,26 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Evidence, Ties, order_calls, order_events};
+use super::{Evidence, order_calls, order_events};
 use crate::formats::calls::CallSpan;
 use crate::objects::is_query;
-use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Process};
+use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Pair, Process};
 
 impl History {
-    /// Returns the same calls, with only the order that their times prove ([`Ties::Proved`]). Each
+    /// Returns the same calls, with only the order that their times prove (`Ties::Proved`). Each
     /// process must be known to make one call at a time, and not to be several threads with one
     /// name.
     ///
-    /// A violation may depend on the order of one process's own calls, so the `favoured` process is
-    /// never split. In the module's example, `a` could keep both its calls, while the new call of
-    /// `b` moves and overlaps both. That claims no order between `a` and `b`. It works for only one
-    /// process: to keep both, one of them would have to go first.
+    /// A violation may depend on the order of one process's own calls, so the caller may name a
+    /// `favoured` process, which is never split. `verify` passes the process that the checker has
+    /// blamed. If `a` is favoured in the module's example, the events at time 5 are:
+    ///
+    /// ```text
+    /// begin b's new call, end a's old call, begin a's new call, end b's old call
+    /// ```
+    ///
+    /// The calls of `a` are in sequence, and still overlap both calls of `b`. That works for only
+    /// one process: of two, one would have to go first.
     ///
     /// # Errors
     ///
@@ -37,47 +43,9 @@ impl History {
         let pairs = self.pairs()?;
         // The source of an event says where in the file it came from.
         let (events, sources) = self.take_events();
-        let mut calls = Vec::from_iter(pairs.iter().zip(0..).map(|(pair, pair_index)| {
-            let (begin, end) = (
-                &events[pair.invoked as usize],
-                pair.completed.map(|it| &events[it as usize]),
-            );
-            CallSpan {
-                begin: begin.time,
-                end: end.map(|it| it.time),
-                client: number_of(begin),
-                outcome: end.map_or(Kind::Info, |it| it.kind),
-                // `order_calls` fills in these two fields.
-                takes_turn: false,
-                turn_rank: 0,
-                place: pair_index,
-            }
-        }));
+        let mut calls = spans_of(&pairs, &events);
+        self.assign_proved_processes(&mut calls, favoured);
 
-        // `order_calls` gives its new processes the numbers after the highest one in use. This
-        // history may be an excerpt, so the whole log may have used those numbers already. They
-        // would then have stale entries in `sessions`, which says from which process each was
-        // split.
-        let highest = calls.iter().filter_map(|it| it.client).max();
-        self.sessions.retain(|process, _| Some(*process) <= highest);
-
-        let evidence = Evidence {
-            ties: Some(Ties::Proved),
-            favoured_client: favoured,
-            ..Evidence::default()
-        };
-        let added_processes = order_calls(&mut calls, &evidence, &mut self);
-        // In reports, a new process has the name of the one from which it was split.
-        for (added, original) in added_processes {
-            let name = self
-                .clients
-                .get(&original)
-                .cloned()
-                .unwrap_or(original.to_string());
-            self.clients.insert(added, name);
-        }
-
-        // Rebuild the events in the new order, and merge in those of the nemesis.
         for (call_index, kind) in order_events(&calls) {
             let call = &calls[call_index as usize];
             let pair = pairs[call.place as usize];
@@ -97,6 +65,9 @@ impl History {
                 );
             }
         }
+
+        // Merge in the events of the nemesis. The sort is stable, so the clients' events keep their
+        // order.
         for (fault, source) in events.into_iter().zip(sources) {
             if fault.process == Process::Nemesis {
                 self.push(fault, source);
@@ -104,6 +75,28 @@ impl History {
         }
         self.order_by_time();
         Ok(self)
+    }
+
+    /// Gives each call its process in the proved order, and updates the history's maps about
+    /// processes.
+    fn assign_proved_processes(&mut self, calls: &mut [CallSpan], favoured: Option<u64>) {
+        // New processes get the numbers after the highest one in use. If this history is an
+        // excerpt, the maps may still have entries for those numbers from the whole log. In
+        // `clients`, all are overwritten below. In `sessions`, only some would be, so remove them
+        // first.
+        let highest = calls.iter().filter_map(|it| it.client).max();
+        self.sessions.retain(|process, _| Some(*process) <= highest);
+
+        let added_processes = order_calls(calls, &Evidence::of_sessions(favoured), self);
+        // In reports, a new process has the name of the one from which it was split.
+        for (added, original) in added_processes {
+            let name = self
+                .clients
+                .get(&original)
+                .cloned()
+                .unwrap_or(original.to_string());
+            self.clients.insert(added, name);
+        }
     }
 
     /// Returns a copy in which each call that may repeat another line is optional. If the copy is
@@ -171,6 +164,20 @@ impl History {
         self.questions
             .retain(|it| it.answers.first() != Some(&keep.to_string()));
     }
+}
+
+/// Returns the times of each call. Its `place` is its position in `pairs`.
+fn spans_of(pairs: &[Pair], events: &[Event]) -> Vec<CallSpan> {
+    let span_of = |(pair, place): (&Pair, u32)| {
+        let invocation = &events[pair.invoked as usize];
+        let mut call = CallSpan::without_end(invocation.time, number_of(invocation), place);
+        if let Some(completed) = pair.completed {
+            let completion = &events[completed as usize];
+            (call.end, call.outcome) = (Some(completion.time), completion.kind);
+        }
+        call
+    };
+    pairs.iter().zip(0..).map(span_of).collect()
 }
 
 fn number_of(event: &Event) -> Option<u64> {

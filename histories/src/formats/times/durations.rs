@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use super::duration_unit::{self, DurationScale, TimeFields, Unit, factor_of};
+use super::duration_unit::{self, DurationScale, Ratio, TimeFields, Unit};
 use super::resolution::TimedCall;
 use super::{RawTime, UNIT, decimals, parse_time};
 use crate::Value;
@@ -24,62 +24,86 @@ use crate::formats::source::ParseResult;
 /// The duration of a call, as the file gives it.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct RawDuration {
-    /// The duration: in seconds if `is_in_seconds`, and otherwise as it is written.
+    /// The length of the call. `form` says in which unit.
     pub(in crate::formats) number: f64,
     /// The value of the last written digit, in the unit of `number`: 0.0001 for `1.5ms`.
     last_digit: f64,
-    /// The unit that is written after the number, in nanoseconds; 0 if there is none. Durations
-    /// with different units may be rounded differently.
-    own_unit: u32,
-    /// True if the value has a unit, so that `number` is in seconds.
-    is_in_seconds: bool,
+    form: Form,
     /// The fields of the file that hold the times and the durations. Their names may tell a unit.
     pub(in crate::formats) fields: Arc<TimeFields>,
 }
 
+/// The way in which a duration is written.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Form {
+    /// A plain number, such as `15` or `1,5`. The number is kept as it is written.
+    Plain,
+    /// A text with a unit, such as `1.5ms`. The number is converted to seconds.
+    WithSuffix { nanos_of_suffix: u32 },
+    /// An object with seconds and nanoseconds, as Rust writes a duration. The number is converted
+    /// to seconds.
+    Object,
+}
+
 impl RawDuration {
-    /// Parses a duration in one of three forms: a text with a unit, such as `1.5ms`; a plain
-    /// number, such as `15` or `1,5`; or an object with seconds and nanoseconds.
+    /// Parses a duration in any `Form`.
     pub(in crate::formats) fn new(value: &Value, fields: Arc<TimeFields>) -> Option<Self> {
-        let with_unit = value.as_text().and_then(parse_seconds);
-        let last_digit = match value {
-            // An object with seconds and nanoseconds, as Rust writes a duration.
-            Value::Map(_) => 1e-9,
-            _ => with_unit.map_or(1.0, |(_, unit)| unit) / 10_f64.powi(decimals(value).into()),
-        };
-        let number = with_unit
-            .map(|(number, unit)| number * unit)
-            .or_else(|| match value {
-                Value::Int(number) => Some(*number as f64),
-                Value::Text(_) => {
-                    let number = value.as_text()?.trim().replace(',', ".").parse().ok();
-                    number.filter(|number| *number >= 0.0 && *number < 1e15)
-                }
-                // For such an object, `parse_time` returns nanoseconds multiplied by `UNIT`, which
-                // is 1e9. Convert that to seconds.
-                Value::Map(_) => parse_time(value).map(|time| time as f64 / 1e18),
-                _ => None,
-            })?;
+        if let Some((number, seconds_of_suffix)) = value.as_text().and_then(parse_with_suffix) {
+            return Some(RawDuration {
+                number: number * seconds_of_suffix,
+                last_digit: seconds_of_suffix / 10_f64.powi(decimals(value).into()),
+                form: Form::WithSuffix {
+                    nanos_of_suffix: (seconds_of_suffix * 1e9).round() as u32,
+                },
+                fields,
+            });
+        }
+
+        if matches!(value, Value::Map(_)) {
+            // `parse_time` reads an object as nanoseconds, and multiplies them by `UNIT`.
+            const RAW_TIME_OF_SECOND: f64 = 1e9 * UNIT as f64;
+            return Some(RawDuration {
+                number: parse_time(value)? as f64 / RAW_TIME_OF_SECOND,
+                last_digit: 1e-9,
+                form: Form::Object,
+                fields,
+            });
+        }
+
         Some(RawDuration {
-            number,
-            last_digit,
-            own_unit: with_unit.map_or(0, |(_, unit)| (unit * 1e9).round() as u32),
-            is_in_seconds: with_unit.is_some() || matches!(value, Value::Map(_)),
+            number: parse_plain(value)?,
+            last_digit: 1.0 / 10_f64.powi(decimals(value).into()),
+            form: Form::Plain,
             fields,
         })
     }
 
     pub(in crate::formats) fn is_whole_number(&self) -> bool {
-        !self.is_in_seconds && self.last_digit == 1.0
+        self.form == Form::Plain && self.last_digit == 1.0
     }
 
+    /// Returns the unit of `number`, if it is certain.
     pub(super) fn unit(&self) -> Option<Unit> {
-        self.fields.duration_unit(self.is_in_seconds)
+        match self.form {
+            Form::Plain => self.fields.duration_unit,
+            Form::WithSuffix { .. } | Form::Object => Some(Unit::SECONDS),
+        }
+    }
+}
+
+fn parse_plain(value: &Value) -> Option<f64> {
+    match value {
+        Value::Int(number) => Some(*number as f64),
+        Value::Text(_) => {
+            let number = value.as_text()?.trim().replace(',', ".").parse().ok();
+            number.filter(|number| *number >= 0.0 && *number < 1e15)
+        }
+        _ => None,
     }
 }
 
 /// Parses a text such as Go's `1.5ms` into its number and its unit in seconds.
-fn parse_seconds(text: &str) -> Option<(f64, f64)> {
+fn parse_with_suffix(text: &str) -> Option<(f64, f64)> {
     let text = text.trim();
     // Java's `PT0.005S`, and .NET's `00:00:00.005`.
     let java_form = text.strip_prefix("PT").and_then(|it| it.strip_suffix('S'));
@@ -126,28 +150,16 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return Ok(Durations::default());
     };
 
-    // A unit is unlikely if it makes a client's calls overlap. That is firm evidence only if each
-    // client is known to be a *session*, which makes one call at a time. A field name such as
-    // `thread` says so, and so does a flag. With any other field, which `undeclared_client_field`
-    // returns, several threads may share a client's name.
-    let are_sessions = parsed.undeclared_client_field().is_none();
     // A long file comes in batches of records. Only the first batch decides the units.
     let (scale, note) = match parsed.decisions.duration_scale {
         Some(scale) => (scale, parsed.clock.note_on_units.clone()),
-        None => duration_unit::decide(records, &parsed.clock, are_sessions)?,
+        None => duration_unit::decide(records, &parsed.clock, are_clients_sessions(parsed))?,
     };
     if with_durations(records).any(|(_, it)| scale.ratio_for(it.unit()).is_none()) {
         return duration_unit::ask_for_missing_unit(records);
     }
 
-    // Next to the time 12.345, a duration of 0 usually stands for 0.000, whose zeros were dropped.
-    // So durations count as being as precise as the times, if both have the same unit. The
-    // exception is a unit below the second: programs often log whole milliseconds, even next to
-    // times with fractions.
-    let power_of_thousand = scale.ratio_for(first.unit());
-    let have_same_unit = power_of_thousand == Some(0);
-    let is_below_second = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
-    let have_same_digits = have_same_unit && !is_below_second;
+    let have_same_digits = has_digits_of_times(first, scale);
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
     let ticks = parsed
         .clock
@@ -173,18 +185,36 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
     })
 }
 
+/// Returns true if each client is known to be a *session*, which makes one call at a time. A field
+/// name such as `thread` says so, and so does a flag. Otherwise threads may share a client's name.
+fn are_clients_sessions(parsed: &RecordSet) -> bool {
+    parsed.undeclared_client_field().is_none()
+}
+
+/// Returns true if durations like this one are probably written with as many decimals as the times.
+/// In `{"start":12.345,"took":0}`, the duration then stands for 0.000, whose zeros were dropped.
+fn has_digits_of_times(duration: &RawDuration, scale: DurationScale) -> bool {
+    let has_unit_of_times = scale.ratio_for(duration.unit()) == Some(Ratio::ONE);
+    // Programs often log whole milliseconds, even next to times with fractions. So in
+    // `{"start_ms":12.345,"took_ms":0}`, the duration may be anything below 1 ms.
+    let may_be_seconds = duration.unit().is_none_or(|unit| unit == Unit::SECONDS);
+    has_unit_of_times && may_be_seconds
+}
+
 /// Returns a call's time and duration, both as `RawTime`s; `None` if it has no duration.
 fn timed_call(record: &OpRecord, scale: DurationScale) -> Option<TimedCall> {
     let duration = record.extras().duration.as_ref()?;
-    // `factor_of` converts the duration to the unit of the times.
-    let factor = factor_of(scale.ratio_for(duration.unit())?) * UNIT as f64;
+    let factor = scale.ratio_for(duration.unit())?.factor() * UNIT as f64;
     let to_time = |number: f64| (number * factor).round().clamp(0.0, 1e30) as RawTime;
     Some(TimedCall {
         client: record.client,
         time: record.begin.or(record.end)?,
         duration: to_time(duration.number),
         last_digit: to_time(duration.last_digit),
-        own_unit: duration.own_unit,
+        nanos_of_suffix: match duration.form {
+            Form::WithSuffix { nanos_of_suffix } => Some(nanos_of_suffix),
+            Form::Plain | Form::Object => None,
+        },
     })
 }
 
