@@ -61,7 +61,7 @@ enum AttemptEnd {
 pub(super) struct Lessons {
     /// True while the system's declarations of dead messages are trusted and checked. False once
     /// such a message has had an effect.
-    pub(super) trusts_dead_messages: bool,
+    pub(super) checks_dead_messages: bool,
     /// The parts of a state that the system's properties and goals read.
     pub(super) read: Parts,
 }
@@ -69,7 +69,7 @@ pub(super) struct Lessons {
 impl Lessons {
     /// The assumptions of a first attempt.
     pub(super) const NONE: Lessons = Lessons {
-        trusts_dead_messages: true,
+        checks_dead_messages: true,
         read: Parts::NONE,
     };
 }
@@ -147,7 +147,8 @@ impl Attempts<'_> {
         let workload = None;
         let check =
             ClusterCheck::build(self.spec, options, workload, self.lessons, self.held_form())?;
-        let check = check.with_extras(extras);
+        let check = check.with_liveness_of(extras);
+        check.free_cache_if_safe(extras);
 
         let drops_dead = check.model.settings.reductions.dead;
         let audit = drops_dead.then(Arc::<DeadAudit>::default);
@@ -259,7 +260,7 @@ impl Attempts<'_> {
             dead: false,
             ..self.options.reductions
         };
-        self.lessons.trusts_dead_messages = false;
+        self.lessons.checks_dead_messages = false;
         Ok(())
     }
 

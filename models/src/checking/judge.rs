@@ -168,7 +168,7 @@ impl AnyModel {
 }
 
 /// The way in which a check of the clients' whole history treats failed operations and real time
-/// (`erased/typed/observe.rs`). Comparing the modes shows which property a history violates.
+/// (`erased/typed/history.rs`). Comparing the modes shows which property a history violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryMode {
     /// Linearizability: leave out failed operations. This is the slow counterpart of the

@@ -31,9 +31,20 @@ pub(crate) struct Meetings {
     sets: Mutex<Vec<u64>>,
     /// The hashes of the kinds of steps.
     step_kinds: Mutex<FxHashSet<u64>>,
-    /// The *reactions* that this thread has already recorded, so that it can skip the lock. A
-    /// reaction is a node's new state and its outputs after one input.
-    noted: FactCache,
+    noted: NotedReactions,
+}
+
+/// The *reactions* that each thread has recently recorded, so that it can skip the lock. A reaction
+/// is a node's new state and its outputs after one input.
+#[derive(Default)]
+struct NotedReactions(FactCache);
+
+impl NotedReactions {
+    /// Runs `note`, unless this thread has recently done so for the reaction with this number.
+    fn once_per_thread(&self, reaction: u32, note: impl FnOnce() -> bool) {
+        // Each thread has its own table of facts, and computes a fact only if it is missing there.
+        self.0.get((), reaction, note);
+    }
 }
 
 impl Meetings {
@@ -42,7 +53,7 @@ impl Meetings {
             watched: watched.to_vec(),
             sets: Mutex::default(),
             step_kinds: Mutex::default(),
-            noted: FactCache::default(),
+            noted: NotedReactions::default(),
         }
     }
 
@@ -56,22 +67,26 @@ impl Meetings {
 
     /// Records the kind of a step that the search takes.
     pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
-        // A search with a cache stores each reaction once, with a hash and a number. Generated
-        // searches have a cache by default, and without one no kinds are recorded.
-        let reaction = action.reaction.as_ref();
-        let cached = reaction.filter(|it| it.content_hash().is_some());
-        if let Some(reaction) = cached {
+        let Some(reaction) = &action.reaction else {
+            return;
+        };
+        // A search usually *interns* its reactions: it stores each once, with a hash and a number.
+        // The number is needed here, so a search without interning records no kinds.
+        let is_interned = reaction.content_hash().is_some();
+        if is_interned {
             let note = || self.step_kinds.lock().insert(step_kind(state, action));
-            // Run `note` only if this thread has not seen the reaction recently.
-            self.noted.get((), reaction.number(), note);
+            self.noted.once_per_thread(reaction.number(), note);
         }
     }
 
     /// Records which watched features have occurred together on the path to a state.
     ///
-    /// A feature occurs if its events have happened on the path, and the system agrees that it
-    /// `shows` an effect. For a setting, these are the events that it needs. For example, a system
-    /// may count a setting for leases only once a node holds a lease.
+    /// A feature occurs if two things hold:
+    ///
+    /// - Its `events` have happened on the path. A setting is no event, but may list events that it
+    ///   needs. For example, a setting for local reads needs a read.
+    /// - The system agrees that the feature `shows` an effect. For example, it may count a setting
+    ///   for leases only once a node holds a lease.
     pub(crate) fn note_state(&self, model: &AnyModel, state: &AnyCluster) {
         let mut occurring = 0;
         for feature in &self.watched {
@@ -128,8 +143,8 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
         ModelStep::Request { .. } => None,
         // The node takes one case of a nondeterministic choice.
         ModelStep::Choose { case, .. } => Some(case.into()),
-        // Faults and disk writes need no kinds. The generator has separate factors for them when it
-        // estimates the cost of a search.
+        // Faults and disk writes do not count towards the variety. The generator weighs them
+        // separately when it orders its searches.
         _ => return OTHER_STEP,
     };
 

@@ -22,10 +22,6 @@
 //! 7. Simulations check progress for every system. `must_progress` and the methods after it say
 //!    where that applies.
 //!
-//! The trait's methods are grouped under headings. After the trait come the types that its methods
-//! use: the parameters of simulations, operations, `NodeEvent`, properties and goals, prefixes, and
-//! `Draft`.
-//!
 //! # Disks and links
 //!
 //! A *persist* is a node's write to its disk. It is *outstanding* until a later step completes it.
@@ -49,22 +45,34 @@
 //! check only if the action has changed something of the kind that the check has read: a machine, a
 //! disk, a clock or the ghost.
 
+mod observation;
+mod operations;
+mod prefixes;
+mod properties;
+mod simulation;
+
 use std::any::type_name;
 use std::fmt::Debug;
 use std::hash::Hash;
-use std::ops::{Deref, DerefMut};
-use std::ptr;
 
-use tribunal_histories::Value;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::quorum::majority;
 use tribunal_machine::{Clock, Machine, NodeId, Outcome, View};
 
+pub use self::observation::{Draft, NodeEvent};
+#[doc(hidden)] // for `Protocol`
+pub use self::operations::Clients;
+pub use self::operations::{Administration, ClientOp, Response, WorkloadOp};
+pub use self::prefixes::{Prefix, PrefixStep};
+pub use self::properties::{
+    CATCHES_UP, Check, GOES_ON, Goal, IS_ANSWERED, Judgement, LEADER_STAYS, LEFT_BEHIND, PairCheck,
+    Property, Recovery, STATE_IS_BOUNDED, TAKES_WRITES, Violation,
+};
+pub use self::simulation::{Growth, SeedParams};
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
 use crate::definition::card::NodeCard;
 use crate::definition::features::Feature;
 use crate::definition::object::Object;
-use crate::state::clients::Stage;
 use crate::state::cluster::Cluster;
 
 /// A state machine with everything that its model needs.
@@ -228,6 +236,11 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         outcome
     }
 
+    /// True if the history records the node that answered each operation, for properties about the
+    /// clients of one node. That multiplies the states. A system that sets this must not declare
+    /// its nodes symmetric (`is_symmetric`).
+    const NOTES_WHO_ANSWERS: bool = false;
+
     // Time.
 
     /// The budget that the timer's expiry spends: [`Limit::Elections`] or [`Limit::Timers`].
@@ -283,77 +296,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    // Further hooks for `Protocol`.
-
-    /// Returns the condition under which a property applies, or `None` if it applies in all states.
-    /// For a rule about steps, the condition is tested on the state before the step.
-    #[doc(hidden)] // for `Protocol`
-    fn condition(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> bool> {
-        let _ = property;
-        None
-    }
-
-    /// For a [`Check::Recoverable`] that is about the final state, returns the check that must pass
-    /// once faults and requests have stopped. That check replaces [`Recovery::to`], and simulations
-    /// run it too.
-    #[doc(hidden)] // for `Protocol`
-    fn end_check(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> Judgement> {
-        let _ = property;
-        None
-    }
-
-    /// The client of the operation with this index, among those that [`ModelSystem::adopt`] accepts.
-    #[doc(hidden)] // for `Protocol`
-    fn client_of(&self, operation: usize) -> usize {
-        operation
-    }
-
-    /// The system's promise to its clients.
-    #[doc(hidden)] // for `Protocol`
-    const CLIENTS: Clients = Clients::Checked;
-
-    /// Advice for a counterexample that contains this fault: how to declare that the system does
-    /// not tolerate it. Without any advice, reports do not point to the faults.
-    #[doc(hidden)] // for `Protocol`
-    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
-        let _ = fault;
-        None
-    }
-
-    /// Returns whether the state machine is known to do nothing at the end of a persist, in every
-    /// state.
-    #[doc(hidden)] // for `Protocol`
-    fn ignores_persists(&self, node: NodeId, machine: &Self::Machine) -> bool {
-        let _ = (node, machine);
-        false
-    }
-
     // Properties and goals.
-
-    /// A promise that the reductions which skip steps ([`crate::Reductions`]) change no verdict.
-    /// They skip lost messages, steps without an effect, refused requests, and some waits for a
-    /// disk.
-    ///
-    /// Without the promise, a search records what each property reads, and drops the reductions
-    /// that the property could notice. That can take many more states.
-    ///
-    /// The system promises that:
-    ///
-    /// - a property that holds in a state also holds if messages are lost, if a node is hidden
-    ///   while it waits for its disk, or if a request was refused or lost in a crash;
-    /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
-    /// - a node that would ignore the end of a persist now would also ignore it later, whichever
-    ///   inputs come in between. It may still tick the persist off a list of its own
-    ///   ([`Machine::forget_outstanding`]).
-    ///
-    /// The last promise lets a search complete such a persist at once. That skips nothing that
-    /// other nodes could see: the node's later outputs would only queue behind those that wait for
-    /// the disk.
-    ///
-    /// Sessions have an exception. If one breaks, the node drops its waiting messages for that
-    /// session. Later messages then have nothing to queue behind, and can leave before the persist
-    /// completes. A search misses that case, and only simulations cover it.
-    const VOUCHES_FOR_REDUCTIONS: bool = false;
 
     /// Like [`Machine::view`], but callers only read `epoch`, `leads`, `applied` and `digest`.
     /// Properties and simulations call this at most steps, so a cheaper implementation pays.
@@ -411,6 +354,32 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
 
     // Facts that let a search skip states.
 
+    /// A promise that the reductions which skip steps ([`crate::Reductions`]) change no verdict.
+    /// They skip lost messages, steps without an effect, refused requests, and some waits for a
+    /// disk.
+    ///
+    /// Without the promise, a search records what each property reads, and drops the reductions
+    /// that the property could notice. That can take many more states.
+    ///
+    /// The system promises that:
+    ///
+    /// - a property that holds in a state also holds if messages are lost, if a node is hidden
+    ///   while it waits for its disk, or if a request was refused or lost in a crash;
+    /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
+    /// - if a node would ignore the end of a persist, no later input changes that.
+    ///
+    /// To *ignore* the end of a persist, the state machine must emit nothing for
+    /// `Input::Persisted`, and change no more than [`Machine::forget_outstanding`] does. For
+    /// example, a node breaks the last promise if it puts off a request that arrives during the
+    /// persist, and handles that request at `Persisted`. A search asks only in the step that
+    /// requests the persist. It would complete the persist at once, and never reach that code.
+    ///
+    /// With sessions, completing a persist at once leaves a known gap, which only simulations
+    /// cover. Usually nothing can leave a node during the persist, because later outputs queue
+    /// behind the waiting messages. But if a session breaks, the node drops its waiting messages
+    /// for that session, and later messages can then leave before the persist completes.
+    const VOUCHES_FOR_REDUCTIONS: bool = false;
+
     /// Returns whether the message is *dead*: it can never again have an effect at a node with this
     /// durable state, so that it can be dropped from the network ([`crate::Reductions::dead`]).
     /// Only rely on facts that a crash cannot undo.
@@ -459,10 +428,11 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     // Where a search ends.
 
     /// Returns whether the cluster has no work left, so that it may stay in this state forever.
-    /// Otherwise, No Stuck State is violated in two cases:
     ///
-    /// - Only faults can still happen, and no spent budget is the cause.
-    /// - A client waits, or has yet to ask, and only a message in flight can still bring progress.
+    /// A cluster that has work left must be able to go on. It violates No Stuck State if:
+    ///
+    /// - no step except a fault is possible, and larger budgets would not change that; or
+    /// - a client waits, or has yet to ask, and the only way forward is the arrival of a message.
     ///   Any message may be lost, so a client must not depend on one.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.has_served_clients()
@@ -488,10 +458,6 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// True if every hundredth seed is long. A long seed has about 200 operations, whatever
     /// [`ModelSystem::draws`] says, and its faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;
-
-    /// True if the history records the node that answered each operation, for properties about the
-    /// clients of one node. That multiplies the states, and no two nodes may be symmetric.
-    const NOTES_WHO_ANSWERS: bool = false;
 
     /// The parameters that a simulation chooses from at random.
     fn draws() -> SeedParams {
@@ -613,18 +579,51 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     fn describe_operation(&self, operation: &Self::Operation) -> String {
         format!("{operation:?}")
     }
-}
 
-/// A system's promise to its clients.
-#[doc(hidden)] // for `Protocol`
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Clients {
-    /// Responses must satisfy the specification of an object.
-    Checked,
-    /// Clients get responses, which promise nothing.
-    Unchecked,
-    /// The system has no clients.
-    None,
+    // Hooks for `Protocol`. Other systems keep the defaults.
+
+    /// Returns the condition under which a property applies, or `None` if it applies in all states.
+    /// For a rule about steps, the condition is tested on the state before the step.
+    #[doc(hidden)] // for `Protocol`
+    fn condition(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> bool> {
+        let _ = property;
+        None
+    }
+
+    /// For a [`Check::Recoverable`] that is about the final state, returns the check that must pass
+    /// once faults and requests have stopped. That check replaces [`Recovery::to`], and simulations
+    /// run it too.
+    #[doc(hidden)] // for `Protocol`
+    fn end_check(&self, property: &str) -> Option<fn(&Self, &Cluster<Self>) -> Judgement> {
+        let _ = property;
+        None
+    }
+
+    /// The client of the operation with this index, among those that [`ModelSystem::adopt`] accepts.
+    #[doc(hidden)] // for `Protocol`
+    fn client_of(&self, operation: usize) -> usize {
+        operation
+    }
+
+    /// The system's promise to its clients.
+    #[doc(hidden)] // for `Protocol`
+    const CLIENTS: Clients = Clients::Checked;
+
+    /// Advice for a counterexample that contains this fault: how to declare that the system does
+    /// not tolerate it. Without any advice, reports do not point to the faults.
+    #[doc(hidden)] // for `Protocol`
+    fn fault_remedy(fault: PathFault) -> Option<&'static str> {
+        let _ = fault;
+        None
+    }
+
+    /// Returns whether the state machine is known to do nothing at the end of a persist, in every
+    /// state.
+    #[doc(hidden)] // for `Protocol`
+    fn ignores_persists(&self, node: NodeId, machine: &Self::Machine) -> bool {
+        let _ = (node, machine);
+        false
+    }
 }
 
 /// A fault on the path to a violation, which an assumption could rule out.
@@ -660,491 +659,6 @@ impl Synchrony {
     /// The latest time on the receiver's clock at which a message arrives.
     pub fn arrives_by(self, sent: Clock) -> Clock {
         Clock(sent.0.max(self.from) + self.delay)
-    }
-}
-
-/// The parameters that a simulation chooses from at random for each seed. A value that is listed
-/// more often is more likely.
-#[derive(Clone, Copy, Debug)]
-pub struct SeedParams {
-    /// Cluster sizes.
-    pub nodes: &'static [u8],
-    /// Values for the system's own settings, by name. An empty list means the setting's default.
-    ///
-    /// A setting that is not listed has its default in half of the seeds. The other half may also
-    /// choose any value that one of the system's profiles has. If the system defines no
-    /// [`ModelSystem::bases`], they may choose one of [`Setting::other_values`] too. Such a value
-    /// may change how many failures the system tolerates, so these seeds expect progress only if
-    /// all nodes take part.
-    pub settings: &'static [(&'static str, &'static [u8])],
-    /// The maximum number of writes: at least 5, and at most 32 together with the reads.
-    pub operations_max: u8,
-    /// The maximum number of reads.
-    pub reads_max: u8,
-    /// True if nodes may stop for good before the other faults are healed.
-    pub halts: bool,
-}
-
-impl SeedParams {
-    /// The default.
-    pub const USUAL: SeedParams = SeedParams {
-        nodes: &[3, 3, 3, 5, 5, 4, 2],
-        settings: &[],
-        operations_max: 20,
-        reads_max: 12,
-        halts: false,
-    };
-}
-
-/// The part of a node's state that may grow with the number of finished operations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Growth {
-    /// Nothing, in memory or on disk: logs are compacted within a few dozen operations.
-    Nothing,
-    /// Only state that survives a restart, such as a log or the object itself.
-    Recoverable,
-    /// Anything. The state is not measured.
-    Anything,
-}
-
-/// The response type of a system's machine.
-pub type Response<S> = <<S as ModelSystem>::Machine as Machine>::Response;
-
-/// A client operation.
-#[derive(Clone, Debug)]
-pub struct ClientOp<O> {
-    /// The client's number, from 0.
-    pub client: usize,
-    /// The operation.
-    pub operation: O,
-    /// True if the operation only reads. It then counts towards [`Limit::Reads`].
-    pub read: bool,
-    /// The index of an operation that must be invoked before this one. This saves states if two
-    /// operations differ only in names that nothing compares, such as two writes of arbitrary
-    /// values. The opposite order would give the same states, with those names swapped.
-    pub follows: Option<usize>,
-}
-
-/// An operation of a workload, in the format of histories.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkloadOp {
-    /// The name, such as `write`.
-    pub f: String,
-    /// The key; null if there is none.
-    pub key: Value,
-    /// The value.
-    pub value: Value,
-    /// True if the operation only reads.
-    pub is_read: bool,
-}
-
-/// A request that an operator may send to a node.
-#[derive(Clone, Debug)]
-pub struct Administration<M: Machine> {
-    /// The budget that each request spends.
-    pub limit: Limit,
-    /// The request.
-    pub request: M::Request,
-    /// The description of the request, for paths.
-    pub about: String,
-}
-
-/// An event that is visible outside a node.
-#[derive(Debug)]
-pub enum NodeEvent<'a, M: Machine> {
-    /// A persist completed, whether or not the machine knows yet. Comes before all other events of
-    /// its action; each of several persists is reported.
-    Persisted {
-        /// The node.
-        node: NodeId,
-        /// The node's durable state.
-        durable: &'a M::Durable,
-    },
-    /// A node acted, and all its outputs have left. Comes before the messages and answers of that
-    /// action.
-    Shown {
-        /// The node.
-        node: NodeId,
-        /// The machine before the action, if it was visible then. So it is `None` after a wait for
-        /// the disk, and also at a start and after a crash.
-        before: Option<&'a M>,
-        /// The machine after the action.
-        after: &'a M,
-        /// The node's clock.
-        clock: Clock,
-    },
-    /// A message left its sender.
-    Sent {
-        /// The sender.
-        from: NodeId,
-        /// The receiver.
-        to: NodeId,
-        /// The message.
-        message: &'a M::Message,
-    },
-    /// An answer left a node. It may still be lost.
-    Answered {
-        /// The index of the planned operation.
-        operation: usize,
-        /// The answer.
-        outcome: &'a Outcome<M::Response>,
-    },
-    /// A node crashed; its recovery is the next event.
-    Crashed {
-        /// The node.
-        node: NodeId,
-        /// The state that survived.
-        durable: &'a M::Durable,
-    },
-}
-
-impl<M: Machine> NodeEvent<'_, M> {
-    /// Returns true for a `Shown` event whose action has certainly left the state machine
-    /// unchanged. Most observers have nothing to do then, and that is the case for half of a
-    /// simulation's steps. The test compares addresses, so false does not prove a change.
-    pub fn shows_nothing_new(&self) -> bool {
-        match *self {
-            NodeEvent::Shown { before, after, .. } => before.is_some_and(|it| ptr::eq(it, after)),
-            _ => false,
-        }
-    }
-}
-
-/// A violation.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize)]
-pub struct Violation {
-    /// The published name of the property.
-    pub property: &'static str,
-    /// The contradiction, in one sentence.
-    pub why: String,
-}
-
-impl Violation {
-    /// Creates a violation.
-    pub fn new(property: &'static str, why: impl Into<String>) -> Self {
-        Violation {
-            property,
-            why: why.into(),
-        }
-    }
-}
-
-/// An invariant.
-#[derive(Debug)]
-pub struct Property<S: ModelSystem> {
-    /// The published name.
-    pub name: &'static str,
-    /// A description.
-    pub about: &'static str,
-    /// The way to check the property.
-    pub check: Check<S>,
-}
-
-impl<S: ModelSystem> Property<S> {
-    /// A property that [`ModelSystem::observe`] judges.
-    pub const fn observed(name: &'static str, about: &'static str) -> Self {
-        let check = Check::Observed;
-        Property { name, about, check }
-    }
-
-    /// Builds [`LEFT_BEHIND`] for a search: from every state in which `from` holds, the healed
-    /// cluster can reach a state that [`ModelSystem::left_behind`] accepts. See [`Recovery`] for
-    /// both arguments.
-    pub fn left_behind(from: fn(&S, &Cluster<S>) -> bool, grant: fn(Bounds) -> Bounds) -> Self {
-        Property {
-            name: LEFT_BEHIND,
-            about: "once all faults have ended, the nodes can finish all that is still open",
-            check: Check::Recoverable(Recovery {
-                from,
-                to: |system, cluster| {
-                    let all: Vec<NodeId> = cluster.nodes().collect();
-                    system.left_behind(cluster, &all).is_ok()
-                },
-                goal: "a cluster in which nothing is left behind",
-                grant,
-                repairs: true,
-                exists: true,
-            }),
-        }
-    }
-}
-
-/// The property that every healed node eventually catches up.
-pub const CATCHES_UP: &str = "Whoever Is Healed Catches Up";
-
-/// The property that [`ModelSystem::left_behind`] states.
-pub const LEFT_BEHIND: &str = "Nothing Is Left Behind";
-
-/// The property that a majority continues without the nodes that have stopped.
-pub const GOES_ON: &str = "A Majority Goes On";
-
-/// The property that a majority serves although the other nodes run and reach some of its nodes.
-pub const TAKES_WRITES: &str = "A Connected Majority Takes Writes";
-
-/// The property that every client eventually gets a response.
-pub const IS_ANSWERED: &str = "Whoever Asks Is Answered";
-
-/// The property that no leader loses its office without faults.
-pub const LEADER_STAYS: &str = "A Healthy Leader Stays";
-
-/// The property that a node's state does not grow with finished operations, beyond its [`Growth`].
-pub const STATE_IS_BOUNDED: &str = "Finished Work Is Forgotten";
-
-/// The result of a check: if the property is broken, the reason.
-pub type Judgement = Result<(), String>;
-
-/// Judges two nodes, the lower number first.
-pub type PairCheck<S> = fn(&S, &Cluster<S>, NodeId, NodeId) -> Judgement;
-
-/// The way to check a property.
-#[derive(Debug)]
-pub enum Check<S: ModelSystem> {
-    /// [`ModelSystem::observe`] reports it as [`Violation`].
-    Observed,
-    /// Reads one node and the ghost.
-    Node(fn(&S, &Cluster<S>, NodeId) -> Judgement),
-    /// Reads two nodes and nothing else.
-    Pair(PairCheck<S>),
-    /// Reads the whole cluster.
-    Cluster(fn(&S, &Cluster<S>) -> Judgement),
-    /// The clients' history is linearizable with respect to their object. Open operations may take
-    /// effect or not; failed ones are left out.
-    Linearizable,
-    /// Like [`Check::Linearizable`], but without real-time order. It is implied by linearizability
-    /// and judged first.
-    Serializable,
-    /// From some states the cluster can always recover once faults stop. Only a check judges this:
-    /// a simulation sees a single path.
-    Recoverable(Recovery<S>),
-    /// An operation reported as failed never takes effect. Broken if the history fits the
-    /// specification only when that operation is left open. Implied by linearizability and judged
-    /// first.
-    FailMeansNever,
-}
-
-/// From every reachable state in which `from` holds, even after faults, some path without faults
-/// leads to a state in which `to` holds. In CTL: `AG (from → EF to)`, where [`Recovery::grant`]
-/// bounds the paths of `EF`.
-///
-/// This says that termination stays possible. Actual termination also takes fairness, or luck with
-/// timers, and is not covered.
-#[derive(Debug)]
-pub struct Recovery<S: ModelSystem> {
-    /// The states that must be able to recover. They are tested with full budgets, and possibly
-    /// with all messages in flight lost. A completing persist must not make this false.
-    pub from: fn(&S, &Cluster<S>) -> bool,
-    /// The states that the path must reach.
-    pub to: fn(&S, &Cluster<S>) -> bool,
-    /// The target in words, to complete "no path leads from here to …".
-    pub goal: &'static str,
-    /// Derives the budgets of the path from those of the check. Limits on faults and administration
-    /// are ignored. The result must not change the configuration of any node.
-    ///
-    /// A refutation tries every path within these budgets, so keep them small. The quick search for
-    /// a path that satisfies the property is more generous: it may repeat any event whose budget is
-    /// above zero.
-    pub grant: fn(Bounds) -> Bounds,
-    /// True if nodes that stopped for good first restart from their disks.
-    pub repairs: bool,
-    /// True if a path must exist. False if no path may exist, as for a blocked participant of
-    /// two-phase commit, which must not be able to decide.
-    pub exists: bool,
-}
-
-impl<S: ModelSystem> Clone for Recovery<S> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<S: ModelSystem> Copy for Recovery<S> {}
-
-/// A state that must be reachable.
-#[derive(Debug)]
-pub struct Goal<S: ModelSystem> {
-    /// The name.
-    pub name: &'static str,
-    /// A description.
-    pub about: &'static str,
-    /// The lowest bounds for which the goal is checked.
-    pub needs: &'static [(Limit, u8)],
-    /// Returns whether a state reaches the goal.
-    pub reached: fn(&S, &Cluster<S>) -> bool,
-}
-
-impl<S: ModelSystem> Goal<S> {
-    /// A goal without `needs`.
-    pub const fn new(
-        name: &'static str,
-        about: &'static str,
-        reached: fn(&S, &Cluster<S>) -> bool,
-    ) -> Self {
-        Goal {
-            name,
-            about,
-            needs: &[],
-            reached,
-        }
-    }
-}
-
-/// A scripted path to an interesting starting state.
-#[derive(Debug)]
-pub struct Prefix<S: ModelSystem> {
-    /// The name for `--prefix`.
-    pub name: &'static str,
-    /// A description of the state.
-    pub about: &'static str,
-    /// The number of nodes that the prefix needs.
-    pub nodes: u8,
-    /// The operations and reads of the plan that the prefix needs.
-    pub needs: &'static [(Limit, u8)],
-    /// The steps, also called *cues*. They are real actions with unlimited budgets; if one is
-    /// impossible, the prefix is refused.
-    pub cues: Vec<PrefixStep<S::Machine>>,
-}
-
-impl<S: ModelSystem> Prefix<S> {
-    /// A prefix for three nodes, without steps.
-    pub fn new(name: &'static str, about: &'static str) -> Self {
-        Prefix {
-            name,
-            about,
-            nodes: 3,
-            needs: &[],
-            cues: Vec::new(),
-        }
-    }
-
-    /// Replaces the number of nodes that the prefix needs.
-    pub fn with_nodes(self, nodes: u8) -> Self {
-        Prefix { nodes, ..self }
-    }
-
-    /// Replaces the operations and reads that the prefix needs.
-    pub fn with_needs(self, needs: &'static [(Limit, u8)]) -> Self {
-        Prefix { needs, ..self }
-    }
-
-    /// Appends steps.
-    // Lists of prefixes call it dozens of times, and inlining it slows down the build.
-    #[inline(never)]
-    pub fn then(mut self, cues: impl IntoIterator<Item = PrefixStep<S::Machine>>) -> Self {
-        self.cues.extend(cues);
-        self
-    }
-}
-
-/// One step of a prefix.
-#[derive(Clone, Debug)]
-pub enum PrefixStep<M: Machine> {
-    /// A node's timer expires.
-    Expire(NodeId, M::Timer),
-    /// The first matching message from one node to another arrives.
-    Deliver(NodeId, NodeId, fn(&M::Message) -> bool),
-    /// All matching messages from one node to another are lost.
-    Lose(NodeId, NodeId, fn(&M::Message) -> bool),
-    /// Every message in flight is lost. Not available with sessions.
-    LoseAll,
-    /// All outstanding persists of a node complete.
-    Persist(NodeId),
-    /// A node crashes and keeps this many of its outstanding persists.
-    Crash(NodeId, usize),
-    /// The session between two nodes breaks; neither knows yet.
-    Break(NodeId, NodeId),
-    /// A node learns the state of its session with a peer.
-    Tell(NodeId, NodeId),
-    /// A node receives the request of a planned operation, possibly again.
-    Request(usize, NodeId),
-    /// A node receives a request from an operator.
-    Administer(NodeId, M::Request),
-    /// A node's clock ticks.
-    Tick(NodeId),
-    /// Delivers messages between these nodes, completes their persists and reports their sessions
-    /// until nothing changes. Other messages stay.
-    Settle(Vec<NodeId>),
-    /// Like `Settle`, but matching messages stay too, and with sessions everything queued behind
-    /// them.
-    SettleBefore(Vec<NodeId>, fn(&M::Message) -> bool),
-}
-
-/// A copy-on-write reference to a ghost: a search copies the ghost only when it is written.
-pub struct Draft<'a, G: Clone>(DraftGhost<'a, G>);
-
-enum DraftGhost<'a, G> {
-    /// Nothing was written yet.
-    Base(&'a G),
-    /// The copy that the first write has made.
-    Copy(G),
-    /// A ghost that no other state shares, and that needs no copy.
-    InPlace { ghost: &'a mut G, is_written: bool },
-}
-
-impl<'a, G: Clone> Draft<'a, G> {
-    /// Starts from `base`, without a copy.
-    pub fn new(base: &'a G) -> Self {
-        Draft(DraftGhost::Base(base))
-    }
-
-    /// Writes to `ghost` itself.
-    pub(crate) fn in_place(ghost: &'a mut G) -> Self {
-        let is_written = false;
-        Draft(DraftGhost::InPlace { ghost, is_written })
-    }
-
-    /// The changed copy, if anything was written.
-    pub fn written(self) -> Option<G> {
-        match self.0 {
-            DraftGhost::Base(_) => None,
-            DraftGhost::Copy(copy) => Some(copy),
-            DraftGhost::InPlace { ghost, is_written } => is_written.then(|| ghost.clone()),
-        }
-    }
-
-    pub(crate) fn is_written(&self) -> bool {
-        match self.0 {
-            DraftGhost::Base(_) => false,
-            DraftGhost::Copy(_) => true,
-            DraftGhost::InPlace { is_written, .. } => is_written,
-        }
-    }
-}
-
-impl<G: Clone> Deref for Draft<'_, G> {
-    type Target = G;
-    fn deref(&self) -> &G {
-        match &self.0 {
-            DraftGhost::Base(base) => base,
-            DraftGhost::Copy(copy) => copy,
-            DraftGhost::InPlace { ghost, .. } => ghost,
-        }
-    }
-}
-
-impl<G: Clone> DerefMut for Draft<'_, G> {
-    fn deref_mut(&mut self) -> &mut G {
-        if let DraftGhost::Base(base) = self.0 {
-            self.0 = DraftGhost::Copy(base.clone());
-        }
-        match &mut self.0 {
-            DraftGhost::Base(_) => unreachable!("it was just copied"),
-            DraftGhost::Copy(copy) => copy,
-            DraftGhost::InPlace { ghost, is_written } => {
-                *is_written = true;
-                ghost
-            }
-        }
-    }
-}
-
-impl<R> Stage<R> {
-    /// The result of a completed operation.
-    pub fn result(&self) -> Option<&R> {
-        match self {
-            Stage::Ok(result) => Some(result),
-            _ => None,
-        }
     }
 }
 

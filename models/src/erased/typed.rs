@@ -3,9 +3,13 @@
 //! kept small.
 
 mod describe;
+mod ghost;
+mod handler;
+mod history;
 mod judge;
 mod observe;
 mod react;
+mod script;
 mod stepper;
 
 use std::sync::atomic::AtomicBool;
@@ -113,7 +117,7 @@ impl<S: ModelSystem> TypedSystem<S> {
 
     /// Returns the call of a planned operation, or `None` if the operation or the history is not
     /// checked.
-    fn call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {
+    fn checked_call(&self, index: usize, only: OnlyProperty) -> Option<CallOf<S>> {
         let judges = |property: &Property<S>| {
             matches!(property.check, Check::Linearizable | Check::Serializable)
         };

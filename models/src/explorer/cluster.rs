@@ -1,28 +1,22 @@
 //! The states of a cluster, for stepping by hand in `tribunal explore`. `ExploredState` documents
 //! the methods.
 //!
-//! The explorer uses two kinds of model:
-//!
-//! - The user may take every step that a check or a simulation could take. So these steps come from
-//!   a model with unlimited bounds, and almost without *reductions*, which skip states.
-//! - The user may also ask for a path to a *target*: a goal, or a violation of a property. That
-//!   search needs the reductions of a check to be fast. But a check restarts if a reduction turns
-//!   out to be unsound, and this search cannot. So it uses most of them only if the system
-//!   *vouches* that they are sound.
+//! The user may take every step that a check or a simulation could take. So these steps come from a
+//! model with unlimited bounds, and almost without *reductions*, which skip states. The user may
+//! also ask for a path to a goal or to a violation, for which `targets.rs` has other models.
 //!
 //! A *recovery property* is a liveness property. It demands that the cluster can still reach a good
 //! state once faults stop, so judging one state takes a search.
 
+mod targets;
+
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{
-    Exploration, ExploredState, ExploredStep, PathSearch, SearchControl, StateView, shortest_path,
-};
+use super::{Exploration, ExploredState, ExploredStep, PathSearch, SearchControl, StateView};
 use crate::checking::check::{CheckOptions, CheckResult, ClusterCheck};
 use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::recovery::PathVerdict;
@@ -36,7 +30,6 @@ use crate::results::coverage::ActionKind;
 use crate::results::path::StatePath;
 use crate::results::script::Transition;
 use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
-use crate::state::read_tracking::Parts;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::{AnyModel, Settings};
 
@@ -47,14 +40,14 @@ const RECOVERY_TIME_MAX: Duration = Duration::from_secs(2);
 struct ExploredModels {
     spec: SystemSpec,
     bug: Option<&'static str>,
-    /// The model of a check, from which searches for a target are derived.
+    /// The model of a check, from which the other models are derived.
     check: AnyModel,
     /// The model that lists the steps for the user.
     by_hand: AnyModel,
     /// True if the user is not offered requests that a node would refuse without any change.
     skips_refusals: bool,
-    /// The model for each target. The memory of a model's cache is never freed, so a new model for
-    /// each search would leak. Later searches for the same target reuse this one.
+    /// The model that searches for each goal or violation. The memory of a model's cache is never
+    /// freed, so a new model for each search would leak.
     searches: Mutex<BTreeMap<&'static str, AnyModel>>,
 }
 
@@ -71,7 +64,7 @@ pub(crate) fn explore_cluster(
     options: &CheckOptions,
     operations: Option<&[WorkloadOp]>,
 ) -> CheckResult<Exploration> {
-    // The states of this model own their nodes and messages, and share no cache.
+    // A check stores each node and message once, in a cache. Here each state owns its values.
     let options = CheckOptions {
         interned: false,
         ..options.clone()
@@ -86,9 +79,11 @@ pub(crate) fn explore_cluster(
     let goals = check.goals.iter().map(|it| (it.name, it.about));
     let properties = AboutProperty::list(judged, goals);
 
-    // With a script, real processes can follow the user's steps. They are configured from its
+    // With a script, real processes can follow the user's steps. This one has only the starts of
+    // the nodes, and the explorer appends the steps. The processes are configured from the script's
     // bounds, so those must be the user's and not the unlimited ones.
-    let mut script = by_hand.script(&StatePath::new(&by_hand));
+    let empty_path = StatePath::new(&by_hand);
+    let mut script = by_hand.script(&empty_path);
     script.bounds = options.bounds;
 
     let state = by_hand.start.clone();
@@ -137,7 +132,7 @@ fn by_hand_model(
     let model = AnyModel::new(Arc::clone(&check.system), spec, settings, salt);
     let mut model = model.judging_only(check.only);
     // Report a *dead* message, which the system declares harmless, if it has an effect after all.
-    // That declaration only holds without a seeded bug.
+    // The system declares that for its correct protocol, so a seeded bug need not honour it.
     model.checks_dead_messages = bug.is_none();
     model.recoveries = check.recoveries.clone();
     model
@@ -283,8 +278,9 @@ impl ExploredState for ClusterState {
             undecided: Vec::new(),
         };
 
+        // Each query searches for a path from this state to a good one.
         let began = Instant::now();
-        for recovery in model.recoveries.iter().flatten() {
+        for recovery in model.recovery_checks() {
             match recovery.query(&state, || began.elapsed() > RECOVERY_TIME_MAX) {
                 PathVerdict::Violated => view.broken.push(recovery.violation(&state)),
                 PathVerdict::Undecided => view.undecided.push(recovery.property),
@@ -295,57 +291,6 @@ impl ExploredState for ClusterState {
     }
 
     fn search(&self, target: &'static str, budget: &Bounds, control: &SearchControl) -> PathSearch {
-        let models = &self.models;
-        let build = || {
-            let mut model = models.check.uncached().judging_only(Some(target));
-            // Most reductions need two things: `reductions` below must enable them, and `read` must
-            // show that no property reads a part of the state that they affect. Unless the system
-            // vouches for them, turn them off by pretending that everything is read.
-            model.read = match model.is_vouched_for {
-                true => Parts::NONE,
-                false => Parts::ALL,
-            };
-            model.settings.reductions = Reductions {
-                at_once: model.settings.reductions.at_once,
-                // `dead` drops the messages that the system declares harmless. They must stay if
-                // that declaration may be wrong, or if the target is to show that it is.
-                dead: model.is_vouched_for
-                    && models.bug.is_none()
-                    && target != ABOUT_DEAD_MESSAGES.0,
-                ..Reductions::ALL
-            };
-            let threads = 1;
-            model
-                .interning(threads)
-                .with_recoveries(&models.spec, models.bug)
-        };
-        let mut searches = models.searches.lock();
-        let mut model = searches.entry(target).or_insert_with(build).fresh_copy();
-        drop(searches);
-
-        // Start from this state, with as many further events as `budget` allows. Check all of its
-        // nodes, and not only those that the last action changed.
-        model.start = model.intern_state(&self.without_violation());
-        model.start.reset_budget(budget);
-        model.start.touched = ALL_TOUCHED;
-
-        let goal = model.goals.iter().position(|goal| goal.name == target);
-        let is_target = |state: &AnyCluster| match goal {
-            Some(goal) => model.system.is_reached(goal, state),
-            None => {
-                let is_stopped = || control.is_stopped.load(Relaxed);
-                let mut recoveries = model.recoveries.iter().flatten();
-                model.judge_invariants(state).is_some()
-                    || recoveries.any(|it| it.judge(state, is_stopped).is_some())
-            }
-        };
-
-        let needs = goal.map_or(&[][..], |goal| model.goals[goal].needs);
-        // Do not search for a goal that needs higher bounds, unless it is reached already.
-        if !model.settings.bounds.allows(needs) && !is_target(&model.start) {
-            return PathSearch::OutOfBounds(needs);
-        }
-        let describe = |before: &_, action: &_, after: &_| model.path_step(before, action, after);
-        shortest_path(&model, &model.start, control, is_target, describe)
+        self.search_target(target, budget, control)
     }
 }

@@ -1,12 +1,20 @@
 //! Decides how the searches that a default check generates may grow, and which of them runs first.
 //!
-//! The recipe of a search is a *mix*: an *origin*, plus *features*. The origin is a small search (a
-//! *base*), or a predefined search. A feature is either a kind of event, such as a crash, or a
-//! value of a setting. In the code, an event is a `Limit`, and a feature whose `event` is `None` is
-//! a setting. `Ingredients` lists a system's origins and features.
+//! The recipe of a search is a *mix*: an *origin* to start from, plus *features*. A *direction*
+//! widens a mix by one step. For example:
 //!
-//! A *direction* widens a mix by one step. It either adds a feature, or makes disk writes *staged*:
-//! a write then completes in a step of its own, and not at once (*atomic*).
+//! ```text
+//! origin      3 nodes in which nothing happens yet
+//! features    a timeout, a write, a write
+//! directions  a third write; a first crash; the setting pre-vote; staged disk writes
+//! ```
+//!
+//! - A feature is a kind of event (a `Limit`), or a value of a setting. `Ingredients` lists a
+//!   system's features.
+//! - A *staged* disk write completes in a step of its own, and an *atomic* write at once.
+//! - The origin is one of three: a minimal search, called a *base*; a predefined search; or a
+//!   predefined search with the settings of the system's real servers, such as Zab's
+//!   `check-quorum`.
 //!
 //! # Prices
 //!
@@ -22,7 +30,8 @@
 //! | 2 writes, 1 crash | 10,000 × 3 |
 //! | 2 writes, 1 crash, staged disk writes | 10,000 × 3 × 3 |
 //!
-//! A system that declares its own bases, as Raft does, has a simpler rule. See
+//! That is the rule for bases that are derived from a system's default bounds, as is usual. A
+//! system may instead *declare* its bases, as Raft does. It then has a simpler rule,
 //! `THIRD_FEATURE_FACTOR`.
 
 use super::Ingredients;
@@ -59,8 +68,9 @@ const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashe
 const STAGED_FACTOR: u64 = 3;
 const SETTING_FACTOR: u64 = 6;
 
-/// The factor for a search that `seems_idle`: one of its directions has had no effect in the
-/// searches that are one step narrower. It will probably find no new states.
+/// The factor for a search that `seems_idle`, and so will probably find no new states. For example,
+/// "read + timeout + crash" seems idle if the read has hardly changed the number of states, both
+/// when it was added to "timeout" and when it was added to "crash".
 const IDLE_FACTOR: u64 = 16;
 
 /// The percentage of `missing_kinds` that doubles a price.
@@ -72,9 +82,9 @@ const IDLE_FACTOR: u64 = 16;
 const MISSING_KINDS_TO_DOUBLE: u32 = 10;
 
 /// The only factor in a system that declares its own bases. It applies to each distinct feature
-/// after the second. Such a base does real work already, and the system has many features to
-/// combine. Nearly all bugs that we planted there needed only two features at once, so all pairs
-/// come first.
+/// after the second. Nearly all bugs that we planted in such systems needed only two features at
+/// once. So they aim at covering all pairs first, also the pairs that the other factors would put
+/// off. Their bases do real work already, and they have many features to combine.
 const THIRD_FEATURE_FACTOR: u64 = 16;
 
 impl Ingredients {
@@ -82,7 +92,7 @@ impl Ingredients {
     pub(super) fn directions_from(&self, mix: &Mix) -> Vec<Direction> {
         let features = (0..self.features.len()).filter(|feature| self.may_add(mix, *feature));
         let mut directions: Vec<Direction> = features.map(Direction::Feature).collect();
-        if mix.is_atomic && self.begins_atomic(mix.origin) {
+        if mix.is_atomic && self.starts_with_atomic_writes(mix.origin) {
             directions.push(Direction::Staged);
         }
         directions
@@ -92,7 +102,7 @@ impl Ingredients {
     pub(super) fn directions_to(&self, mix: &Mix) -> Vec<Direction> {
         let features = mix.counts().map(|(feature, _)| feature);
         let mut directions: Vec<Direction> = features.map(Direction::Feature).collect();
-        if !mix.is_atomic && self.begins_atomic(mix.origin) {
+        if !mix.is_atomic && self.starts_with_atomic_writes(mix.origin) {
             directions.push(Direction::Staged);
         }
         directions
@@ -101,7 +111,7 @@ impl Ingredients {
     /// Returns whether searches from this origin start with atomic disk writes, which leave fewer
     /// states. Only bases do. But one or two nodes have so few states that they can afford
     /// staged writes from the start.
-    pub(super) fn begins_atomic(&self, origin: Origin) -> bool {
+    pub(super) fn starts_with_atomic_writes(&self, origin: Origin) -> bool {
         matches!(origin, Origin::Base(index) if self.bases[index].profile.bounds.nodes > 2)
     }
 
@@ -120,7 +130,7 @@ impl Ingredients {
             Origin::PredefinedAsInServers(_) => false,
         };
         let most = match feature.event {
-            // A setting is either on or off.
+            // A feature without an event is a setting, which is either on or off.
             None => 1,
             Some(Limit::InFlight) => IN_FLIGHT_RAISE_MAX,
             Some(limit) if WORK.contains(&limit) => WORK_MAX,
@@ -136,29 +146,35 @@ impl Ingredients {
     /// Returns the price of a search: its expected states, multiplied by the factors that apply.
     /// Cheaper searches run first.
     pub(super) fn price(&self, mix: &Mix, prediction: Prediction) -> u64 {
-        let mut factors = Vec::new();
-        let has_own_bases = self.is_declared();
-        if has_own_bases {
-            // `counts` has one item for each distinct feature.
-            factors.extend(mix.counts().skip(2).map(|_| THIRD_FEATURE_FACTOR));
-        } else {
-            let events = mix
-                .counts()
-                .map(|(index, count)| (self.features[index].event, count));
-            factors.extend(events.map(|(event, count)| factor_of(event, count)));
-
-            let is_staged = self.directions_to(mix).contains(&Direction::Staged);
-            factors.extend(is_staged.then_some(STAGED_FACTOR));
-            factors.extend(prediction.seems_idle.then_some(IDLE_FACTOR));
-            factors.push(1 << (prediction.missing_kinds / MISSING_KINDS_TO_DOUBLE));
-        }
+        let factors = match self.is_declared() {
+            true => factors_with_declared_bases(mix),
+            false => self.factors_with_derived_bases(mix, prediction),
+        };
         factors
             .into_iter()
             .fold(prediction.states, u64::saturating_mul)
     }
+
+    fn factors_with_derived_bases(&self, mix: &Mix, prediction: Prediction) -> Vec<u64> {
+        let mut factors = Vec::new();
+        for (index, count) in mix.counts() {
+            factors.push(factor_of(self.features[index].event, count));
+        }
+
+        let is_staged = self.directions_to(mix).contains(&Direction::Staged);
+        factors.extend(is_staged.then_some(STAGED_FACTOR));
+        factors.extend(prediction.seems_idle.then_some(IDLE_FACTOR));
+        factors.push(1 << (prediction.missing_kinds / MISSING_KINDS_TO_DOUBLE));
+        factors
+    }
 }
 
-/// The factor on the price for `count` events of one kind, or for a setting.
+fn factors_with_declared_bases(mix: &Mix) -> Vec<u64> {
+    // `counts` has one item for each distinct feature.
+    mix.counts().skip(2).map(|_| THIRD_FEATURE_FACTOR).collect()
+}
+
+/// The factor on the price for `count` events of one kind. An `event` of `None` is a setting.
 fn factor_of(event: Option<Limit>, count: u8) -> u64 {
     // The number of events that is usual in published bugs, and the factor for each further event.
     let (usual, factor): (u8, u64) = match event {

@@ -8,7 +8,7 @@
 //! All limits here are numbers of states. If each search has one thread, nothing depends on time or
 //! on the number of cores, so a verdict repeats.
 //!
-//! # The rule
+//! # Widening
 //!
 //! The recipe of a search is a *mix*: a small search, called a *base*, plus *features*. A feature
 //! is a write, a read, a timeout, a fault or a setting. A mix is queued once all mixes with one
@@ -25,27 +25,26 @@
 //! before. Each setting of a user's protocol is tried at its least value, and at one above its
 //! default.
 //!
-//! A mix passes through these methods:
+//! A mix passes through these steps:
 //!
 //! 1. `enqueue` queues it, by its expected number of states.
-//! 2. `fill` takes it from the queue. Unless its result is known already, `search_of` turns it into
-//!    a search with a limit on states. The expected states are reserved from the budget.
+//! 2. `next_batch` takes it from the queue, and `search_of` turns it into a search with a limit on
+//!    states. The expected states are reserved from the budget.
 //! 3. `record` replaces the reservation with the real cost.
 //! 4. `follow_up` queues the wider mixes, if the search is complete. A search that reaches its
 //!    limit is *cut*. It can find a violation, but leads to no wider mix. Instead, the same mix is
 //!    queued with a higher limit, up to `largest_search`.
 //!
-//! # Systems with bases of their own
+//! # Declared bases
 //!
 //! Bases are usually derived from a system's default bounds. `raft`, `paxos`, `zab` and `two-phase`
-//! declare their own, such as two nodes with one election, and their own budgets. Any
-//! [`crate::ModelSystem`] can do so, with `bases`, `features`, `shows`, `server_settings` and
-//! `GENERATED_STATES`.
+//! *declare* theirs, such as two nodes with one election, and set their own budgets. Any system can
+//! do so, with [`crate::ModelSystem::bases`].
 //!
 //! Such systems have many features, so they aim at covering all pairs before any triple. Two
 //! features *meet* if both have occurred on one path of a complete search. A bound that allows a
 //! crash is not enough: the crash must happen. A pair that never met is reported, and does not
-//! change the verdict. Before it comes to that, searches may exceed the budget; see `Pass`.
+//! change the verdict.
 //!
 //! # Files
 //!
@@ -56,19 +55,23 @@
 //! | `directions.rs` | the features that a mix may get, and the *price* that orders the queue |
 //! | `sizes.rs` | the expected size of a wider search |
 //! | `queue.rs` | the waiting mixes, and each base's *share* of the budget |
+//! | `batch.rs` | the choice of the next searches from the queue |
 //! | `pairs.rs` | the features that have met |
+//! | `overrun.rs` | the searches for missing pairs that may exceed the budget |
 //! | `unlimited.rs` | searches that try any number of duplicates or crashes |
+//! | `shards.rs` | the division of the work among several hosts |
 
+mod batch;
 mod derived;
 mod directions;
 mod ingredients;
 mod mix;
+mod overrun;
 mod pairs;
 mod queue;
+mod shards;
 mod sizes;
 mod unlimited;
-
-use std::cmp::Reverse;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -78,21 +81,11 @@ pub use self::ingredients::Ingredients;
 use self::mix::{Direction, Mix, Origin};
 use self::pairs::MetPairs;
 pub use self::pairs::PairCoverage;
-use self::queue::{FULL_SHARE, MixQueue, Waiting};
+use self::queue::MixQueue;
 use self::sizes::{Complete, Prediction, Sizes};
 use self::unlimited::{FailedTrials, Trial};
 use crate::checking::extras::{SearchExtras, SearchOutcome};
-use crate::definition::bounds::{Bounds, Limit, Profile};
-
-/// The maximum number of searches that are chosen together, and may run at the same time. With
-/// fewer, cores would often wait for the last search.
-const BATCH_MAX: usize = 32;
-
-/// A batch is full once its searches are expected to take a quarter of the states spent so far.
-/// Their results may lead to cheaper searches than those still waiting.
-const BATCH_DIVISOR: u64 = 4;
-/// The number of searches that a batch may have, however large they are.
-const BATCH_MIN: usize = 4;
+use crate::definition::bounds::{Bounds, Profile};
 
 /// The budget of a whole check, in states. That takes most of a minute on two cores.
 const USUAL_BUDGET: u64 = 20_000_000;
@@ -103,9 +96,6 @@ const BUDGET_LEFT_DIVISOR: u64 = 4;
 /// The cost of starting and ending a search, in states.
 const SETUP_STATES: u64 = 100;
 
-/// The multiple of its expected size at which a search is cut, within `STATES_ALLOWED_MIN` and
-/// `STATES_ALLOWED_MAX`.
-const SURPRISE_MAX: u64 = 8;
 /// The lowest limit on the states of a search: a tenth of a second.
 const STATES_ALLOWED_MIN: u64 = 20_000;
 /// The highest limit on the states of a search: about a gigabyte, and half a minute.
@@ -122,24 +112,15 @@ const ATOMIC_DIVISOR: u64 = 4;
 /// are expected to multiply the states of a predefined search by this.
 const SERVER_GROWTH: u64 = 8;
 
-/// A random mix gets a thousandth of the states spent so far, so such mixes get deeper as time goes
-/// by.
-const RANDOM_DIVISOR: u64 = 1_000;
-
-/// Slow steps and large values count against the budget as extra states, the *surcharge*.
+/// Slow steps and large values count against the budget as extra states, the *surcharge*. It
+/// follows from counts, such as of the calls of handlers, and not from measured time.
 ///
-/// Half of a search's surcharge counts when the sizes of wider searches are predicted. In a system
-/// with bases of its own, all of it counts. This divisor lies between two values that fail. With 1,
-/// searches look too costly, and a quorum register never gets two writes and two reads. With 4, too
-/// many searches are begun and cut, and Fast Paxos gets no timeout on four nodes.
+/// Only a part of the surcharge counts when the sizes of wider searches are predicted. This divisor
+/// lies between two values that fail. With 1, searches look too costly, and a quorum register never
+/// gets two writes and two reads. With 4, too many searches are begun and cut, and Fast Paxos gets
+/// no timeout on four nodes. Both protocols have derived bases, and the divisor applies only to
+/// such systems.
 const SURCHARGE_DIVISOR: u64 = 2;
-
-/// The budget of one shard of a check, as a percentage of the shares of its searches.
-///
-/// In a whole check, a base that needs less than its share leaves the rest to the other bases. One
-/// shard cannot leave states to another. With 100, a large base would thus get fewer states than in
-/// a whole check. The extra 30 percent are a flat allowance for that loss.
-const SHARD_PERCENT: u64 = 130;
 
 /// A search to run, and to hand back to [`Generator::record`].
 #[derive(Clone, Debug)]
@@ -191,33 +172,6 @@ enum SearchEnd {
     Impossible,
 }
 
-/// The passes by which a batch is filled. A later pass runs only if the earlier ones found nothing.
-///
-/// The passes differ in which searches may exceed the budget. `is_affordable` applies this rule:
-///
-/// - Only a system with bases of its own may exceed the budget, and only for pairs of features that
-///   have not met. Each variant names the searches that it admits.
-/// - These searches together get another half of the budget, counted from `exhausted_at`.
-/// - A batch gets no such search if it already has one with the same features. The pair may meet in
-///   that one.
-///
-/// The search for a pair is only queued once the search of each single feature is complete. So the
-/// later passes admit those searches too.
-#[derive(Clone, Copy)]
-enum Pass {
-    /// All searches within the budget. Beyond it, the searches with two features that have not met,
-    /// or with one that has never occurred.
-    Usual,
-    /// Also a single event of a feature that has yet to meet another.
-    SingleFeatures,
-    /// Also several events of such a feature.
-    RepeatedFeatures,
-}
-
-impl Pass {
-    const IN_ORDER: [Self; 3] = [Self::Usual, Self::SingleFeatures, Self::RepeatedFeatures];
-}
-
 /// Chooses searches by the results of earlier ones.
 pub struct Generator {
     /// The system's bases, predefined searches and features.
@@ -233,7 +187,8 @@ pub struct Generator {
     /// The pairs of features that have met.
     met: MetPairs,
     failed_trials: FailedTrials,
-    /// The budget of this generator, which in a sharded check is only a part of `whole_budget`.
+    /// The budget of this generator. If several hosts, or *shards*, divide a check, this is only a
+    /// part of `whole_budget`.
     budget: u64,
     /// The budget of all shards of the check together.
     whole_budget: u64,
@@ -271,7 +226,7 @@ impl Generator {
         };
         for index in 0..generator.ingredients.bases.len() {
             let origin = Origin::Base(index);
-            let is_atomic = generator.ingredients.begins_atomic(origin);
+            let is_atomic = generator.ingredients.starts_with_atomic_writes(origin);
             generator.enqueue(Prediction::of_size(0), Mix::plain(origin, is_atomic));
         }
         for (index, states) in sizes.into_iter().enumerate() {
@@ -320,48 +275,7 @@ impl Generator {
         self.are_all_atomic = true;
     }
 
-    /// Keeps only the work of one of several shards, counted from 1. Call this before the first
-    /// batch. Each base belongs to one shard, and each shard widens the predefined searches that it
-    /// `has_run`.
-    pub fn keep_share(&mut self, (number, count): (usize, usize), has_run: impl Fn(&str) -> bool) {
-        let Ingredients {
-            bases, predefined, ..
-        } = &self.ingredients;
-        // The total weight of each shard's bases, and the number of each base's shard.
-        let mut loads = vec![0; count];
-        let mut owners = vec![0; bases.len()];
-        // Give each base, largest first, to the shard with the least load.
-        let mut largest_first = Vec::from_iter(0..bases.len());
-        largest_first.sort_by_key(|index| Reverse(bases[*index].weight));
-        for index in largest_first {
-            let lightest = (0..count).min_by_key(|shard| loads[*shard]).unwrap_or(0);
-            loads[lightest] += bases[index].weight;
-            owners[index] = lightest + 1;
-        }
-
-        self.queue.retain(|mix| match mix.origin {
-            Origin::Base(index) => owners[index] == number,
-            Origin::Predefined(index) | Origin::PredefinedAsInServers(index) => {
-                has_run(predefined[index].name)
-            }
-        });
-
-        // Cut the budget in proportion to this shard's weight. The predefined searches weigh two
-        // full shares, one with atomic disk writes and one without, which all shards divide
-        // equally.
-        let weight_of_predefined = if predefined.is_empty() {
-            0
-        } else {
-            2 * FULL_SHARE
-        };
-        let own = loads[number - 1] + weight_of_predefined.div_ceil(count as u64);
-        let all = loads.iter().sum::<u64>() + weight_of_predefined;
-        self.budget = self
-            .budget
-            .min(self.budget / all * own * SHARD_PERCENT / 100);
-    }
-
-    /// Leaves the searches of the rule to another host. Only random mixes remain.
+    /// Leaves all queued searches to another host. Only random mixes remain.
     #[doc(hidden)] // only for programs of earlier releases
     pub fn skip_rule(&mut self) {
         self.queue = MixQueue::default();
@@ -380,104 +294,6 @@ impl Generator {
     /// The pairs that have met so far.
     pub fn coverage(&self) -> PairCoverage {
         self.met.coverage(&self.ingredients)
-    }
-
-    /// Returns the next searches, largest first, or none if the work is done. Record them all
-    /// before the next call.
-    pub fn next_batch(&mut self) -> Vec<GeneratedSearch> {
-        if self.queue.spent() > self.budget {
-            self.exhausted_at.get_or_insert(self.queue.spent());
-        }
-
-        let mut batch = self.random_searches();
-        for pass in Pass::IN_ORDER {
-            self.fill(&mut batch, pass);
-            if !batch.is_empty() {
-                break;
-            }
-        }
-        batch.sort_by_key(|search| Reverse((search.extras.states_max, search.reserved)));
-        batch
-    }
-
-    /// Adds the cheapest searches that this pass allows, until the batch is full.
-    fn fill(&mut self, batch: &mut Vec<GeneratedSearch>, pass: Pass) {
-        let mut postponed = Vec::new();
-        let spent_before = self.queue.spent();
-        let room = STATES_ALLOWED_MIN.max(spent_before / BATCH_DIVISOR);
-
-        while batch.len() < BATCH_MAX
-            && (batch.len() < BATCH_MIN || self.queue.spent() - spent_before < room)
-            && let Some(waiting) = self.next_waiting(batch, pass)
-        {
-            let (expected, mix) = (waiting.expected, &waiting.mix);
-            let states_max = expected
-                .saturating_mul(SURPRISE_MAX)
-                .clamp(STATES_ALLOWED_MIN, self.largest_search());
-            let mut search = self.search_of(mix.clone(), states_max);
-            // If the result is known, skip the search and go straight to the wider ones.
-            if let Some(end) = self.known_end(&search, states_max) {
-                self.follow_up(mix, end);
-                continue;
-            }
-            // Try any number of duplicates or crashes in place of a finite bound. That changes the
-            // search, so look it up again.
-            self.lift_bounds(&mut search, expected);
-            if let Some(end @ SearchEnd::Complete(_)) = self.searched.get(&search.key()).cloned() {
-                self.follow_up(mix, end);
-                continue;
-            }
-
-            search.reserved = expected.min(states_max);
-            // Put off a search that is already in the batch, must wait for the bases, or exceeds
-            // the budget.
-            let is_in_batch = batch.iter().any(|other| other.key() == search.key());
-            let is_affordable = self.is_affordable(&search, batch, pass);
-            if is_in_batch || is_premature(mix, batch) || !is_affordable {
-                postponed.push(waiting);
-                continue;
-            }
-            self.queue.charge(mix, search.reserved);
-            batch.push(search);
-        }
-
-        for waiting in postponed {
-            self.queue.put_back(waiting);
-        }
-    }
-
-    fn next_waiting(&mut self, batch: &[GeneratedSearch], pass: Pass) -> Option<Waiting> {
-        match pass {
-            Pass::Usual => {
-                let has_other_work = !batch.is_empty();
-                self.queue.pop(&self.ingredients, has_other_work)
-            }
-            // The base that suits a pair has usually spent its share on that pair's features
-            // already. Other bases would come first, so ignore the shares.
-            Pass::SingleFeatures | Pass::RepeatedFeatures => self.queue.pop_cheapest(),
-        }
-    }
-
-    /// Returns the result of a search that need not run, because a search with the same states has
-    /// run.
-    fn known_end(&self, search: &GeneratedSearch, states_max: u64) -> Option<SearchEnd> {
-        if let Some(equal) = self.sizes.find_equal(&self.ingredients, &search.mix) {
-            return Some(SearchEnd::Complete(equal));
-        }
-
-        // A search without a limit on the messages in flight contains every search with such a
-        // limit. For this limit, 0 means none.
-        let (bounds, from, property, is_atomic) = search.key();
-        let unlimited = (bounds.with(Limit::InFlight, 0), from, property, is_atomic);
-        if let Some(end @ SearchEnd::Complete(_)) = self.searched.get(&unlimited) {
-            return Some(end.clone());
-        }
-
-        match self.searched.get(&search.key())? {
-            // A search that was cut is worth repeating with a higher limit.
-            SearchEnd::CutAt(old_limit) if *old_limit < states_max => None,
-            end => Some(end.clone()),
-        }
     }
 
     /// Records the outcome of a search. `outcome` is `None` if the search could not begin, or has
@@ -527,8 +343,7 @@ impl Generator {
 
     /// The size of a complete search, from which the sizes of wider searches are predicted.
     fn size_of(&self, outcome: &SearchOutcome) -> u64 {
-        let has_own_bases = self.ingredients.is_declared();
-        let divisor = match has_own_bases {
+        let divisor = match self.ingredients.is_declared() {
             true => 1,
             false => SURCHARGE_DIVISOR,
         };
@@ -538,45 +353,6 @@ impl Generator {
     /// The maximum number of states of one search.
     fn largest_search(&self) -> u64 {
         (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
-    }
-
-    /// Returns whether the search fits the budget, or may exceed it by the rule at `Pass`.
-    fn is_affordable(
-        &self,
-        search: &GeneratedSearch,
-        batch: &[GeneratedSearch],
-        pass: Pass,
-    ) -> bool {
-        let (mix, total) = (&search.mix, self.queue.spent() + search.reserved);
-        if total <= self.budget {
-            return true;
-        }
-        let has_own_bases = self.ingredients.is_declared();
-        if !has_own_bases {
-            return false;
-        }
-
-        let distinct_features =
-            |mix: &Mix| Vec::from_iter(mix.counts().map(|(feature, _)| feature));
-        let admits_one_feature = match pass {
-            Pass::Usual => false,
-            Pass::SingleFeatures => mix.features.len() == 1,
-            Pass::RepeatedFeatures => true,
-        };
-        let serves_missing_pair = match (mix.origin, &distinct_features(mix)[..]) {
-            (Origin::Base(_), [one]) if admits_one_feature => {
-                self.met.lacks_partner(&self.ingredients, *one)
-            }
-            // A feature has met itself once it has occurred.
-            (Origin::Base(_), [one]) => !self.met.have_met(*one, *one),
-            (Origin::Base(_), [one, other]) => !self.met.have_met(*one, *other),
-            _ => false,
-        };
-        let is_pair_in_batch = batch
-            .iter()
-            .any(|other| distinct_features(&other.mix) == distinct_features(mix));
-        let beyond_budget = total - self.exhausted_at.unwrap_or(self.budget);
-        serves_missing_pair && !is_pair_in_batch && beyond_budget <= self.budget / 2
     }
 
     /// Turns a mix into a search with a limit on states.
@@ -653,29 +429,4 @@ impl Generator {
         );
         self.queue.push(price, prediction.states, mix);
     }
-
-    /// Returns new random searches: a quarter of a batch, or fewer if nearly all mixes have run.
-    fn random_searches(&mut self) -> Vec<GeneratedSearch> {
-        let states_max =
-            (self.queue.spent() / RANDOM_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX);
-        let Some(random) = &mut self.random else {
-            return Vec::new();
-        };
-        // Generate far more mixes than needed, because many may have run already.
-        let mixes: Vec<Mix> = (0..BATCH_MAX * BATCH_MAX)
-            .map(|_| Mix::random(&self.ingredients, random))
-            .collect();
-
-        let searches = mixes.into_iter().map(|mix| self.search_of(mix, states_max));
-        let new = searches.filter(|search| !self.searched.contains_key(&search.key()));
-        new.take(BATCH_MAX / 4).collect()
-    }
-}
-
-/// Returns whether a widened predefined search must wait until the pairs are queued. Otherwise such
-/// searches fill the first batches, however large they are, and may leave nothing of the budget.
-fn is_premature(mix: &Mix, batch: &[GeneratedSearch]) -> bool {
-    let is_base = |mix: &Mix| matches!(mix.origin, Origin::Base(_));
-    let leads_to_pairs = |mix: &Mix| is_base(mix) && mix.features.len() < 2;
-    !is_base(mix) && batch.iter().any(|search| leads_to_pairs(&search.mix))
 }

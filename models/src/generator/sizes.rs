@@ -24,7 +24,8 @@ use super::mix::{Direction, Mix, Origin};
 use crate::definition::bounds::Limit;
 
 /// The first feature on top of a predefined search is expected to multiply its states by this. No
-/// narrower search of that origin can show the real growth.
+/// narrower search of that origin can show the real growth. The first feature on a minimal search
+/// gets no such factor, so it is predicted to be as small as its origin, and runs early.
 const NEIGHBOUR_GROWTH: u64 = 8;
 
 /// The divisor for the growth that a further crash causes. A crash takes a node back to its disk,
@@ -72,16 +73,30 @@ impl Complete {
     }
 }
 
-/// The expected size of a search.
+/// The numbers of states of two searches that differ by one step.
+struct Growth {
+    /// At least 1, so that it can be a divisor.
+    before: u64,
+    after: u64,
+}
+
+impl Growth {
+    fn has_effect(&self) -> bool {
+        self.after.abs_diff(self.before) > self.before / EFFECT_DIVISOR
+    }
+}
+
+/// The expected size of a search, and two signs that it will find little. The queue of searches
+/// lets it wait longer for each sign.
 #[derive(Clone, Copy)]
 pub(super) struct Prediction {
     pub(super) states: u64,
-    /// True if one of the search's directions has had no effect in any search that is one step
-    /// narrower.
+    /// True if one of the search's directions was measured in narrower searches, and had an effect
+    /// in none of them.
     pub(super) seems_idle: bool,
-    /// The percentage of the kinds of steps that the search is expected to lack. Such a search
-    /// exercises less of the protocol, so it has to wait longer. For example, it is 20 if some
-    /// search of the same origin took 50 kinds, but the best of the narrower searches only 40.
+    /// The percentage of the kinds of steps that the search is expected to lack, so that it
+    /// exercises less of the protocol. For example, it is 20 if some search of the same origin took
+    /// 50 kinds, but the best of the narrower searches only 40.
     pub(super) missing_kinds: u32,
 }
 
@@ -122,35 +137,55 @@ impl Sizes {
     /// are complete. So a search that was too large to finish blocks the searches that contain it,
     /// and no others.
     pub(super) fn predict(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Prediction> {
-        // `mix.narrower(direction)` takes back one step in any of these directions.
         let directions = ingredients.directions_to(mix);
         let mut prediction = Prediction::of_size(0);
         for &direction in &directions {
-            let states_without_step = self.states(&mix.narrower(direction)?)?;
-            prediction.states = prediction.states.max(states_without_step);
-
-            // Take the growth from each search that is one step narrower. In the header's example
-            // (b), `direction` is the crash and `other` is the write. In (a), both are the crash.
-            let mut had_effect = Vec::new();
-            for &other in &directions {
-                let Some((before, after)) = self.growth(mix, other, direction) else {
-                    continue;
-                };
-                let mut expected = states_without_step * after / before;
-                if other == direction && ingredients.is_crash(direction) {
-                    expected /= CRASH_DISCOUNT;
-                }
-                prediction.states = prediction.states.max(expected);
-                had_effect.push(after.abs_diff(before) > before / EFFECT_DIVISOR);
-            }
-            let is_measured = !had_effect.is_empty();
-            prediction.seems_idle |= is_measured && !had_effect.contains(&true);
+            let by_direction = self.predict_step(ingredients, mix, direction, &directions)?;
+            prediction.states = prediction.states.max(by_direction.states);
+            prediction.seems_idle |= by_direction.seems_idle;
         }
 
         if matches!(mix.origin, Origin::Predefined(_)) && mix.features.len() == 1 {
             prediction.states *= NEIGHBOUR_GROWTH;
         }
         prediction.missing_kinds = self.missing_kinds(mix, &directions).unwrap_or(0);
+        Some(prediction)
+    }
+
+    /// Predicts the size of `mix` from the search that lacks its last step in `direction`.
+    /// `directions` are all those in which the mix is wider than its origin.
+    ///
+    /// For (b) in the header, with the crash as `direction`, that search has 100 states, and the
+    /// growth is measured in the row without a write.
+    fn predict_step(
+        &self,
+        ingredients: &Ingredients,
+        mix: &Mix,
+        direction: Direction,
+        directions: &[Direction],
+    ) -> Option<Prediction> {
+        let states_without_step = self.states(&mix.narrower(direction)?)?;
+        let mut prediction = Prediction::of_size(states_without_step);
+        let (mut is_measured, mut had_effect) = (false, false);
+
+        // Each search that is one step narrower than `mix` may show the growth.
+        for &taken_back in directions {
+            let narrower = mix.narrower(taken_back);
+            let Some(growth) = narrower.and_then(|it| self.growth_of_last_step(&it, direction))
+            else {
+                continue;
+            };
+            let mut expected = states_without_step * growth.after / growth.before;
+            // The growth is that of the previous crash, as for (a) in the header.
+            if taken_back == direction && ingredients.is_crash(direction) {
+                expected /= CRASH_DISCOUNT;
+            }
+            prediction.states = prediction.states.max(expected);
+            is_measured = true;
+            had_effect |= growth.has_effect();
+        }
+
+        prediction.seems_idle = is_measured && !had_effect;
         Some(prediction)
     }
 
@@ -163,14 +198,13 @@ impl Sizes {
         (100 * (most - kinds)).checked_div(most)
     }
 
-    /// Measures the effect that a step in `direction` has had. Starts from `mix` with one step in
-    /// `other` taken back, and returns the numbers of states without and with its last step in
-    /// `direction`. For (b) in the header, that is 10 and 40.
-    fn growth(&self, mix: &Mix, other: Direction, direction: Direction) -> Option<(u64, u64)> {
-        let with_step = mix.narrower(other)?;
-        let before = self.states(&with_step.narrower(direction)?)?;
-        // The caller divides by the first number.
-        Some((before.max(1), self.states(&with_step)?))
+    /// Returns the growth that the last step in `direction` has caused in the complete search
+    /// `mix`. `None` if the mix has no such step.
+    fn growth_of_last_step(&self, mix: &Mix, direction: Direction) -> Option<Growth> {
+        Some(Growth {
+            before: self.states(&mix.narrower(direction)?)?.max(1),
+            after: self.states(mix)?,
+        })
     }
 
     /// Finds a complete search that has the same states as `mix`, which then need not run. Such a

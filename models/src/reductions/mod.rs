@@ -31,6 +31,23 @@
 //! | harmless persists | the wait for a disk, if nothing leaves the node before it ends | a crash during that wait equals one before the step |
 //! | symmetry | states that differ only in the names of nodes | nodes that are alike do the same in them |
 //! | copies | the number of copies of a message, with any number of duplicates | one copy that stays allows whatever two do |
+//!
+//! # Liveness
+//!
+//! A liveness property demands a path without faults from each state to a good one. A skipped state
+//! is never asked for its path. For a system that vouches for the reductions, that loses nothing:
+//!
+//! - Losses: with lossy links, each path starts with an empty network. `checking/recovery/paths.rs`
+//!   describes the one gap in that.
+//! - Dead messages and idle deliveries: such a delivery only removes a message from an unordered
+//!   network, and nothing waits for that.
+//! - Idle timeouts: they only use up the bounds of the main search, and the path has its own
+//!   bounds.
+//! - Harmless persists: a path from the skipped state could complete the write too. A crash in that
+//!   state loses the write, and so leads to the same node as a crash before the step. So it is
+//!   enough to ask after the write, provided that a completing write never makes `Recovery::from`
+//!   false.
+//! - Symmetry: the property must not depend on the names of nodes.
 
 pub(crate) mod shortcuts;
 pub(crate) mod symmetry;

@@ -32,6 +32,8 @@ use crate::erased::dyn_system::{CheckKind, SystemSpec};
 use crate::state::read_tracking::{Parts, track_reads};
 use crate::steps::model::AnyModel;
 
+/// A kind of step that a search skips. The user turns shortcuts off with the coarser options in
+/// `Reductions`; see `is_among`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortcut {
     /// A message that is never delivered represents a lost one.
@@ -77,11 +79,15 @@ impl Shortcut {
                 // While a node waits for its disk, its state machine is hidden from properties, and
                 // the ghost has not seen the step yet.
                 let while_waiting = Parts::MACHINES | Parts::GHOST;
-                // A crash during the wait gives the same node as a crash before the step. But the
-                // step has used up a message, a timeout or a request, which an earlier crash has
-                // not.
-                let messages_and_budgets = Parts::BEYOND_CORE;
-                let after_crash = messages_and_budgets | Parts::CLIENTS | Parts::HAD_FAULTS;
+                // A crash during the wait is skipped too:
+                //
+                //   skipped:  n1 handles an input, n1 crashes before its persist completes
+                //   visited:  n1 crashes
+                //
+                // Both leave n1 the same. But only the first has used up the input: a message, a
+                // timeout from the budget, or a client's request.
+                let after_crash =
+                    Parts::MESSAGES | Parts::BUDGETS | Parts::CLIENTS | Parts::HAD_FAULTS;
                 while_waiting | after_crash
             }
         }
@@ -110,7 +116,7 @@ impl AnyModel {
     }
 
     /// Ends the search if a judgement that has read these parts could notice one of its shortcuts.
-    /// The check then restarts it, with a model from `without_revealed`.
+    /// The check then restarts it, with a model from `without_noticeable_shortcuts`.
     pub(crate) fn note_read(&self, read: Parts) {
         if self.is_vouched_for {
             return;
@@ -129,7 +135,11 @@ impl AnyModel {
 
     /// Returns the model without the shortcuts that its judgements could notice, as far as that is
     /// known before a search. `read_earlier` has the parts that they read in earlier searches.
-    pub(crate) fn without_revealed(self, spec: &SystemSpec, read_earlier: Parts) -> Self {
+    pub(crate) fn without_noticeable_shortcuts(
+        self,
+        spec: &SystemSpec,
+        read_earlier: Parts,
+    ) -> Self {
         if self.is_vouched_for {
             return self;
         }
@@ -138,25 +148,30 @@ impl AnyModel {
 
         // For most shortcuts, storing `read` in the model is enough, because `uses` tests it. Two
         // reductions are applied by code that sees only the settings, so turn them off there.
-        let mut settings = self.settings;
-        let reductions = &mut settings.reductions;
-        // A message is *dead* if the system declares that it can no longer have an effect. The
-        // reduction `dead` drops such messages, so a judgement that reads the messages would miss
-        // them.
-        reductions.dead &= !read.overlaps(Parts::MESSAGES);
-        // `at_once` is the option for `HarmlessPersists`.
-        reductions.at_once &= !read.overlaps(Shortcut::HarmlessPersists.revealed_by())
+        let has_harmless_persists = !read.overlaps(Shortcut::HarmlessPersists.revealed_by())
             && self.has_harmless_persists();
+        let must_keep_dead = self.must_keep_dead_messages(read);
+        let mut settings = self.settings;
+        settings.reductions.at_once &= has_harmless_persists;
+        settings.reductions.dead &= !must_keep_dead;
 
         // These reductions have shaped the first state too, so build the model again.
         let mut model = AnyModel::new(Arc::clone(&self.system), spec, settings, self.start.salt);
-        // If the user turns `dead` off, the search checks that dead messages really have no effect.
-        // Turning it off here must not add that check.
-        model.checks_dead_messages =
-            self.checks_dead_messages && settings.reductions.dead == self.settings.reductions.dead;
+        // A model that keeps dead messages checks that they have no effect. That check is for a
+        // user who turns `dead` off, so leave it out if the messages are kept only for a judgement.
+        model.checks_dead_messages = self.checks_dead_messages && !must_keep_dead;
         model.read = read;
         // Keep the user's choice of a single property.
         model.judging_only(self.only)
+    }
+
+    /// Returns whether the reduction `dead` is on, and must be turned off.
+    ///
+    /// That reduction is no `Shortcut`, because it skips no step. It drops the *dead* messages,
+    /// which the system declares harmless forever. A judgement that reads the messages would miss
+    /// them.
+    fn must_keep_dead_messages(&self, read: Parts) -> bool {
+        self.settings.reductions.dead && read.overlaps(Parts::MESSAGES)
     }
 
     /// Returns the parts that are known to matter before any search: the parts that the judgements
@@ -179,8 +194,8 @@ impl AnyModel {
         // 1. A client with several operations goes on to the next only after a response.
         let has_sequences = self.plan.iter().any(|it| !it.is_first_of_client);
         // 2. A liveness property looks for a path to a good state, and that path may need a
-        //    request. A request that counts as not sent is still available, but a refused one is
-        //    used up.
+        //    request. After a real refusal, the request is used up, and there may be no path. The
+        //    shortcut keeps the request available, and so would hide that violation.
         let has_recoveries = self.properties.iter().any(|property| {
             matches!(property.check, CheckKind::Recoverable(_))
                 && self.checks_property(property.name)
@@ -190,9 +205,10 @@ impl AnyModel {
 
     /// Returns whether no node can tell a persist that completes at once from one that takes time.
     fn has_harmless_persists(&self) -> bool {
-        // If a connection breaks, a node drops the messages for it that wait for the disk. Later
-        // ones can then leave before the persist completes. So the network must be a *bag* of
-        // unordered messages, which has no connections.
+        // A node's outputs leave in order, so a message that waits for the disk holds back all
+        // later outputs. But say that its connection breaks. The node then drops that message, and
+        // its next message can leave before the persist completes. So the network must be a *bag*
+        // of unordered messages, which has no connections.
         let is_bag = self.start.network.is_bag();
         // A full network blocks a step whose messages leave at once, but not one whose messages
         // wait for the disk. So the messages in flight must have no limit, which is written as 0.

@@ -57,12 +57,16 @@
 //! |---|---|
 //! | `renaming.rs` | permutations of the nodes |
 //! | `images.rs` | the images that were learnt |
-//! | `compare.rs` | the comparisons with the twins |
+//! | `compare.rs` | the comparison of a node's reactions with the twins' |
+//! | `effects.rs` | the comparison of a step's effects on the ghost and the history |
+//! | `judgements.rs` | the comparison of properties, goals and dead messages |
 //! | `twin_hashes.rs` | the fingerprint of a set of twins |
 //! | `probe.rs` | decides when to try symmetry, and finds the nodes that are alike |
 
 mod compare;
+mod effects;
 mod images;
+mod judgements;
 mod probe;
 mod renaming;
 mod twin_hashes;
@@ -73,7 +77,7 @@ use std::sync::OnceLock;
 use thread_local::ThreadLocal;
 use tribunal_machine::NodeId;
 
-use self::compare::Observation;
+use self::effects::Observation;
 use self::images::Images;
 pub(crate) use self::probe::{SymmetryProbe, USUAL_STATES_BEFORE};
 pub(crate) use self::renaming::Renaming;
@@ -155,8 +159,7 @@ impl Symmetry {
     }
 
     /// The twins of a state with their renamings, without the state itself. There are none after a
-    /// difference. `compare.rs` then stores values as their own images, only so that threads can
-    /// finish.
+    /// difference. Values are then stored as their own images, only so that threads can finish.
     fn twins(&self, state: &AnyCluster) -> Vec<(&Renaming, AnyCluster)> {
         let others = self.renamings.iter().enumerate().skip(1);
         let twins = others.map(|(index, renaming)| (renaming, self.twin(state, index)));

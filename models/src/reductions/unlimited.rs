@@ -168,7 +168,7 @@ impl AnyModel {
     /// Such a delivery must leave its node unchanged, and `only_adds` checks the rest of the state.
     ///
     /// This runs for every state that is expanded, so it also charges for the size of the set.
-    pub(crate) fn prefer_additions(
+    pub(crate) fn reduce_to_one_addition(
         &self,
         state: &AnyCluster,
         actions: &mut Vec<Action>,

@@ -76,9 +76,9 @@ pub(crate) fn repeat_reaction<M: Machine>(
     (became, first): (&Node<M>, &NodeEffects<M>),
 ) {
     let second = node.react_to(cause.clone(), host);
-    // `left` has the messages and responses that have left the node.
+    // `departures` and `left` have the messages and responses that have left the node.
     let two_ways = match () {
-        () if first.left != second.left => contrast("sent", &first.left, &second.left),
+        () if first.departures != second.left => contrast("sent", &first.departures, &second.left),
         () if first.timers != second.timers => {
             contrast("set its timers by", &first.timers, &second.timers)
         }

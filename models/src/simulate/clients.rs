@@ -5,9 +5,6 @@
 //! recovery. A loop's `ClientLoad` says what its clients do, and when it is over. The virtual time
 //! begins at 0 in each loop.
 //!
-//! An operation can be requested again in two ways. A *retry* may overlap an earlier attempt, and
-//! only some simulations allow it. A *renewal* comes after all earlier attempts were refused.
-//!
 //! The last few writes of the plan are *reserved*. The loop with faults leaves them out, so that
 //! the later loops have fresh writes with which to test progress.
 //!
@@ -28,8 +25,9 @@ use crate::steps::action::ModelStep;
 use super::event_loop::EventLoop;
 use super::event_queue::SimEvent;
 use super::repeats::Repeats;
-use super::step_judge::Dependencies;
+use super::settling::Settling;
 use super::swarm::{Micros, RESERVED};
+use super::world::TakenStep;
 
 /// The time that a client waits for a response, in election timeouts.
 const CLIENT_TIMEOUT: u64 = 8;
@@ -50,8 +48,7 @@ pub(super) enum ClientLoad {
     /// first. `asked` has the operations requested so far, and `at` is the time of the latest
     /// request.
     UntilSuccess { asked: BTreeSet<usize>, at: Micros },
-    /// No requests, until the cluster has reached its `SettlingAim`, such as that no work is left
-    /// unfinished.
+    /// No requests, until the cluster has reached an aim, such as that no work is left unfinished.
     Settling(Settling),
     /// No requests, until these nodes owe no response.
     Awaiting(Vec<NodeId>),
@@ -61,22 +58,14 @@ pub(super) enum ClientLoad {
     Repeats(Repeats),
 }
 
-/// A wait for the cluster to reach an aim, with the latest result of checking that.
-pub(super) struct Settling {
-    aim: SettlingAim,
-    is_settled: bool,
-    /// The parts of the state that the aim reads. It is checked again only if one of them changes.
-    dependencies: Dependencies,
-}
-
-/// The condition that a cluster without requests must reach.
-pub(super) enum SettlingAim {
-    /// These nodes have no unfinished work, such as a replica that has yet to catch up.
-    NothingLeft(Vec<NodeId>),
-    /// The property of the final state with this index holds.
-    End(usize),
-    /// No condition: time only passes.
-    None,
+/// The way in which a request relates to the earlier requests for its operation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    First,
+    /// An earlier request may still take effect. Only some simulations allow this.
+    Retry,
+    /// All earlier requests were refused, so this is safe even in a simulation without retries.
+    Renewal,
 }
 
 /// The operations that are not reserved for later, grouped by whether clients can request or retry
@@ -90,37 +79,20 @@ pub(super) struct Requestable {
 }
 
 impl EventLoop {
-    /// Stops the clients, and begins to wait until the cluster has reached an aim.
-    pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
-        // A handler may be waiting for the outcome of a nondeterministic choice. Finish that first.
-        self.make_choices();
-        self.load = ClientLoad::Settling(Settling {
-            aim,
-            is_settled: false,
-            dependencies: Dependencies::default(),
-        });
-        // Nothing has changed, but this evaluates the new aim for the first time.
-        self.note_changes(Parts::NONE);
-    }
-
-    /// Updates the cached results that depend on the `changed` parts of the state.
-    pub(super) fn note_changes(&mut self, changed: Parts) {
-        if changed.overlaps(Parts::CLIENTS) {
-            self.requestable = None;
-        }
-        if let ClientLoad::Settling(settling) = &mut self.load {
-            let judge = || match &settling.aim {
-                SettlingAim::NothingLeft(nodes) => self.world.left_behind(nodes).is_ok(),
-                SettlingAim::End(index) => self
-                    .world
-                    .model
-                    .system
-                    .is_recovery_target(*index, &self.world.state),
-                SettlingAim::None => false,
-            };
-            if let Some(is_settled) = settling.dependencies.evaluate_if_changed(changed, judge) {
-                settling.is_settled = is_settled;
+    /// Lets the clients see a step that was just taken.
+    pub(super) fn inform_clients(&mut self, taken: TakenStep) {
+        // A node may be in the middle of its step, waiting for a nondeterministic decision such as
+        // a vote. Update the cached results only once that step is complete.
+        if self.world.model.undecided_node(&self.world.state).is_none() {
+            if taken.changed.overlaps(Parts::CLIENTS) {
+                self.requestable = None;
             }
+            self.update_settling(taken.changed);
+        }
+
+        // Clients that repeat operations watch the responses and the leaders.
+        if let (ClientLoad::Repeats(repeats), Some(node)) = (&mut self.load, taken.step.node()) {
+            repeats.note_step(node, &mut self.world);
         }
     }
 
@@ -135,10 +107,11 @@ impl EventLoop {
             ClientLoad::UntilSuccess { asked, at } => self.next_operation(asked, *at),
             ClientLoad::Settling(_) | ClientLoad::Awaiting(_) | ClientLoad::Repeats(_) => None,
         };
-        let Some((index, is_retry)) = picked else {
+        let Some((index, attempt)) = picked else {
             return;
         };
         let Some(node) = self.pick_node() else { return };
+        let is_retry = attempt == Attempt::Retry;
         if self.take_step(ModelStep::request(index, node, is_retry))
             && let ClientLoad::UntilSuccess { asked, at } = &mut self.load
         {
@@ -153,15 +126,16 @@ impl EventLoop {
         let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
         self.events.push(next, SimEvent::Administer);
 
-        // `administration` lists the possible requests. The `Limit` of each is its kind, such as a
-        // compaction, and this simulation has the kinds whose limit is above 0.
+        // Choose the kind of request first, such as a compaction, so that kinds with many variants
+        // are not more frequent. A kind is named by the `Limit` that would bound it in a search,
+        // and this simulation has the kinds whose limit is above 0.
         let model = &self.world.model;
-        let limits = model.administration.iter().map(|each| each.limit);
-        let mut limits: SmallVec<[Limit; 32]> = limits.collect();
-        limits.dedup();
-        limits.retain(|limit| model.settings.bounds.get(*limit) > 0);
-        // Choose the kind first, so that kinds with many variants are not more frequent.
-        let Some(limit) = self.rng.pick(&limits).copied() else {
+        let kinds = model.administration.iter().map(|each| each.limit);
+        let mut kinds: SmallVec<[Limit; 32]> = kinds.collect();
+        // This assumes that the system lists the requests of one kind together.
+        kinds.dedup();
+        kinds.retain(|kind| model.settings.bounds.get(*kind) > 0);
+        let Some(limit) = self.rng.pick(&kinds).copied() else {
             return;
         };
 
@@ -188,15 +162,15 @@ impl EventLoop {
         }
     }
 
-    /// Chooses a random operation that is not reserved. Returns `(index, is_retry)`.
-    fn draw_operation(&mut self) -> Option<(usize, bool)> {
+    /// Chooses a random operation that is not reserved, and returns its index.
+    fn draw_operation(&mut self) -> Option<(usize, Attempt)> {
         if self.requestable.is_none() {
             self.requestable = Some(self.find_requestable());
         }
         let requestable = self.requestable.as_ref()?;
 
         if self.world.model.has_retries() && self.rng.chance(self.conditions.retry_chance) {
-            return Some((*self.rng.pick(&requestable.retries)?, true));
+            return Some((*self.rng.pick(&requestable.retries)?, Attempt::Retry));
         }
         if requestable.open >= self.conditions.open_max {
             return None;
@@ -205,7 +179,7 @@ impl EventLoop {
             true => requestable.first_time.first(),
             false => self.rng.pick(&requestable.first_time),
         };
-        Some((*index?, false))
+        Some((*index?, Attempt::First))
     }
 
     /// Computes the value that `self.requestable` caches.
@@ -219,10 +193,10 @@ impl EventLoop {
             if reserved.contains(&index) {
                 continue;
             }
-            // `owing` has a bit for each node that still owes a response. An operation can stay
-            // open without any, as after a crash. In a long simulation, such operations would pile
-            // up to `open_max` and stop the clients, so they do not count there.
-            let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
+            // After a crash, an operation can stay open although no node will ever respond. With
+            // the hundreds of operations of a *long* history, these would pile up to `open_max` and
+            // stop the clients. So they do not count there.
+            let is_waited_for = progress.is_owed_by_some_node() || !self.world.has_long_history();
             found.open +=
                 usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
 
@@ -251,34 +225,26 @@ impl EventLoop {
         self.next_operation(&BTreeSet::new(), self.now).is_some()
     }
 
-    /// Returns the first operation that a client may request, reserved ones first, as
-    /// `(index, is_retry)`.
+    /// Returns the index of the first operation that a client may request, reserved operations
+    /// first.
     ///
     /// Returns `None` while clients wait: one of the operations that were `asked` has no response,
     /// and the latest request, from `asked_at`, has not timed out.
-    fn next_operation(&self, asked: &BTreeSet<usize>, asked_at: Micros) -> Option<(usize, bool)> {
-        let (model, state) = (&self.world.model, &self.world.state);
-        let operations = state.ops();
-        let stage = |index: &usize| &operations[*index].stage;
+    fn next_operation(
+        &self,
+        asked: &BTreeSet<usize>,
+        asked_at: Micros,
+    ) -> Option<(usize, Attempt)> {
+        let operations = self.world.state.ops();
         let is_in_time = self.now - asked_at < CLIENT_TIMEOUT * self.conditions.election_timeout;
-        let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
+        // A client cannot tell that its node has crashed, so it waits in that case too.
+        let waits = |index: &usize| operations[*index].has_unanswered_request();
         if is_in_time && asked.iter().any(waits) {
             return None;
         }
 
         let wanted = self.reserved_ops().into_iter().chain(0..operations.len());
-        let mut possible = wanted.filter_map(|index| match stage(&index) {
-            Stage::Ok(_) => None,
-            // Renew the operation. That is safe even without retries, because no earlier
-            // attempt can take effect.
-            Stage::Failed if model.may_renew(state, index) => Some((index, false)),
-            stage => {
-                let is_retry = !matches!(stage, Stage::Planned);
-                model
-                    .may_ask(state, index, is_retry)
-                    .then_some((index, is_retry))
-            }
-        });
+        let mut possible = wanted.filter_map(|index| Some((index, self.possible_attempt(index)?)));
 
         // The object may refuse one operation for good, such as a transaction with a condition. So
         // after a while, try the operations in turn.
@@ -289,6 +255,19 @@ impl EventLoop {
         let possible: Vec<_> = possible.collect();
         let turn = (timeouts as usize).checked_rem(possible.len())?;
         Some(possible[turn])
+    }
+
+    /// Returns the way in which an operation without a result may be requested, if there is one.
+    fn possible_attempt(&self, index: usize) -> Option<Attempt> {
+        let (model, state) = (&self.world.model, &self.world.state);
+        let attempt = match state.ops()[index].stage {
+            Stage::Ok(_) => return None,
+            Stage::Failed if model.may_renew(state, index) => return Some(Attempt::Renewal),
+            Stage::Planned => Attempt::First,
+            Stage::Open { .. } | Stage::Failed => Attempt::Retry,
+        };
+        let is_retry = attempt == Attempt::Retry;
+        model.may_ask(state, index, is_retry).then_some(attempt)
     }
 
     /// Chooses the node for a request, often a leader. `None` if that node is down or paused.

@@ -4,9 +4,6 @@
 //! A simulation runs several such loops, each with its own virtual time. The first is the *safety
 //! phase*, with faults. The others have no faults, and test that the cluster recovers.
 //!
-//! A network is either a *bag* of unordered messages, or has *sessions*: connections like those of
-//! TCP, with an ordered *lane* in each direction. All chances are in thousandths.
-//!
 //! | event | time |
 //! |---|---|
 //! | a message arrives or is lost | after a random delay |
@@ -21,8 +18,12 @@
 //! 2. `handle_event` turns it into a step of the model, and `take_replay_step` takes that step.
 //! 3. `follow_up` schedules the consequences: the step's timers, disk writes and messages.
 //!
-//! This file handles the messages, timers and disks. `EventLoop` has further methods in `faults.rs`
-//! for faults, and in `clients.rs` for requests and for the end of the loop (`is_done`).
+//! The events have their own files: `messages.rs`, `timers.rs` for timers, disks and clocks,
+//! `faults.rs`, and `clients.rs`, which also decides when the loop `is_done`. All chances are in
+//! thousandths.
+
+mod messages;
+mod timers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,7 +45,7 @@ use super::faults::ActiveFaults;
 use super::last_messages::LastMessages;
 use super::rng::SimRng;
 use super::swarm::{Micros, SwarmConfig};
-use super::world::{SharedEnvelope, SimCluster, TakenStep};
+use super::world::{Refusals, SimCluster, TakenStep};
 
 /// The number of messages in flight beyond which a loop ends. That is a hundred for each operation
 /// of the longest simulations, which have about 250.
@@ -73,8 +74,8 @@ pub(super) struct EventLoop {
     timers_set: u64,
     /// The nodes for which the end of a disk write is scheduled.
     pub(super) writing: Set<NodeId>,
-    /// The scheduled events that tell a node of a change in a session: the node, its peer, and
-    /// whether the session is up.
+    /// The scheduled events that tell a node of a change in a *session*, or connection: the node,
+    /// its peer, and whether the session is up.
     pub(super) link_events: BTreeSet<(NodeId, NodeId, bool)>,
     pub(super) counts: Counts,
     /// A digest of every action's time, kind and node, which shows that a seed repeats exactly.
@@ -133,8 +134,8 @@ impl EventLoop {
         }
     }
 
-    /// Returns a copy of this loop, on which the caller can test a recovery while this one goes
-    /// on. In the copy, crashed nodes are still down. It has no other faults, and no scheduled
+    /// Returns a copy of the safety phase, which the caller can end and heal while the original
+    /// goes on. In the copy, crashed nodes are still down. It has no other faults, and no scheduled
     /// events.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
@@ -169,21 +170,7 @@ impl EventLoop {
             }
         }
 
-        // A bag may hold several copies of a message. Usually one arrival is enough. But reliable
-        // links deliver every copy. So must a system that assumes a bound on delays: its clocks
-        // wait for late messages, so a second copy that never arrived would stop them all.
-        let network = &self.world.state.network;
-        let must_all_arrive = self.world.has_bounded_delays() || self.world.has_reliable_links();
-        let in_flight: Vec<SharedEnvelope> = if must_all_arrive && network.is_bag() {
-            // All copies.
-            network.bag().to_vec()
-        } else {
-            // A bag's equal messages only once, or all messages of the lanes.
-            network.handles().cloned().collect()
-        };
-        for envelope in in_flight {
-            self.schedule_message(&envelope);
-        }
+        self.schedule_in_flight();
         self.schedule_link_events();
         self.events.push(self.now, SimEvent::Request);
         if self.conditions.administer_every > 0 {
@@ -279,6 +266,9 @@ impl EventLoop {
 
     /// Takes a step if possible, and schedules its consequences. Returns whether the step had an
     /// effect: it changed its node, produced an output, or violated a property.
+    ///
+    /// A `ReplayStep` names a message by its content, and not by its place in the network. So it
+    /// stays valid while its event waits in the queue.
     pub(super) fn take_replay_step(&mut self, step: ReplayStep) -> bool {
         if self.world.broken.is_some() {
             return false;
@@ -287,14 +277,7 @@ impl EventLoop {
         let records_lines = self.record.lines.is_some();
         let before = records_lines.then(|| self.world.state.clone());
 
-        // A node may refuse a request at once, as a follower does. Usually the request then counts
-        // as not made, and its client asks another node. In some simulations the operation fails
-        // instead. That uses up one of a fixed number of operations, and later loops need theirs.
-        // So only the safety phase, which has the random load, allows it.
-        let is_safety_phase = matches!(self.load, ClientLoad::Random);
-        let do_refusals_fail = is_safety_phase && self.conditions.counts_refusals;
-        self.world.skips_refusals = !do_refusals_fail;
-
+        self.world.refusals = self.treatment_of_refusals();
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
         let Some(taken) = self.world.take(&step, loses_answers) else {
             return false;
@@ -304,6 +287,18 @@ impl EventLoop {
         self.follow_up(taken)
     }
 
+    /// Decides what happens if a node refuses a request at once, as a follower does.
+    fn treatment_of_refusals(&self) -> Refusals {
+        // In some simulations the operation fails. That uses up one of a fixed number of
+        // operations, and later loops need theirs. So only the safety phase allows it. That phase
+        // and its forks are the only loops with random clients.
+        let is_safety_phase = matches!(self.load, ClientLoad::Random);
+        if is_safety_phase && self.conditions.counts_refusals {
+            return Refusals::FailOperation;
+        }
+        Refusals::CountAsNotSent
+    }
+
     /// Counts a step that was just taken, and schedules its consequences. Returns whether the step
     /// had an effect.
     pub(super) fn follow_up(&mut self, taken: TakenStep) -> bool {
@@ -311,20 +306,11 @@ impl EventLoop {
         if self.world.broken.is_some() {
             return true;
         }
-        // `note_changes` updates the facts that the clients have cached. But a node may be
-        // *undecided*: in the middle of its step, waiting for a nondeterministic decision such as a
-        // vote. Update them only once that step is complete.
-        if self.world.model.undecided_node(&self.world.state).is_none() {
-            self.note_changes(taken.changed);
-        }
+
         if let Some(messages) = &mut self.record.messages {
             messages.note_sent(&self.world.model, self.now, &self.world.effects);
         }
-        // Some tests of recovery send requests of their own, and watch the responses and the
-        // leaders.
-        if let (ClientLoad::Repeats(repeats), Some(node)) = (&mut self.load, taken.step.node()) {
-            repeats.note_step(node, &mut self.world);
-        }
+        self.inform_clients(taken);
 
         // A consequence may be another step, which would overwrite the effects. So move them out
         // meanwhile.
@@ -336,8 +322,9 @@ impl EventLoop {
         has_effect
     }
 
-    /// Makes a random decision for one undecided node. That is a step, whose `follow_up` calls this
-    /// again, so in the end no node is undecided.
+    /// Makes a random decision for one *undecided* node: a node in the middle of its step, which
+    /// waits for a nondeterministic choice such as a vote. That is a step, whose `follow_up` calls
+    /// this again, so in the end no node is undecided.
     pub(super) fn make_choices(&mut self) {
         if let Some(node) = self.world.model.undecided_node(&self.world.state) {
             let last = self.world.state.node(node).choice.cases - 1;
@@ -392,170 +379,6 @@ impl EventLoop {
         }
         if let Some(node) = step.node() {
             self.crash_amid_sends(node, effects);
-        }
-    }
-
-    fn expire(&mut self, node: NodeId, timer: TimerName, id: u64) {
-        let SimCluster { model, state, .. } = &self.world;
-        // A system's timing assumptions may forbid the expiry for now. Then try again soon.
-        if !model.may_expire(state, node, timer) {
-            let soon = self.now + self.conditions.tick / 4 + 1;
-            self.events.push(soon, SimEvent::Expire(node, timer, id));
-            return;
-        }
-
-        // `limit` is the bound of a search that this expiry counts against. It is `None` if the
-        // node does not have the timer set.
-        let owner = state.node(node);
-        let limit = owner
-            .timer_index(timer)
-            .map(|index| owner.timers[index].limit);
-        self.timer_ids.remove(&(node, timer));
-        if let Some(limit) = limit {
-            self.take_step(ModelStep::Expire { node, timer, limit });
-        }
-    }
-
-    /// Schedules the expiry of a timer, in place of any earlier one. A `span` of `None` cancels it.
-    fn set_timer(&mut self, node: NodeId, timer: TimerName, span: Option<Span>) {
-        let Some(span) = span else {
-            self.timer_ids.remove(&(node, timer));
-            return;
-        };
-        self.timers_set += 1;
-        let id = self.timers_set;
-        self.timer_ids.insert((node, timer), id);
-        let at = self.now + self.timer_length(span);
-        self.events.push(at, SimEvent::Expire(node, timer, id));
-    }
-
-    /// Chooses the time until a timer expires. Any time is possible, but most are realistic.
-    fn timer_length(&mut self, span: Span) -> Micros {
-        let conditions = &self.conditions;
-        let (least, most) = match span {
-            Span::Heartbeat => (conditions.heartbeat, conditions.heartbeat),
-            Span::Election => (conditions.election_timeout, 2 * conditions.election_timeout),
-            Span::Retry => (conditions.election_timeout / 2, conditions.election_timeout),
-        };
-        if self.rng.chance(self.conditions.early_chance) {
-            return self.rng.between(1, most);
-        }
-        self.rng.between(least, most)
-    }
-
-    /// Schedules the arrival or the loss of a message.
-    fn schedule_message(&mut self, envelope: &SharedEnvelope) {
-        let mut at = self.now + self.delay();
-        // Some nodes send a client's request to themselves, so that it can arrive twice like a
-        // message. That message is the duplicate, so it arrives only as often as other duplicates
-        // do, and late.
-        if envelope.is_repeated_request {
-            if !self.rng.chance(self.conditions.duplicate_chance) {
-                return;
-            }
-            at += self.rng.between(0, self.conditions.election_timeout);
-        }
-
-        let (from, to) = (envelope.from, envelope.to);
-        let is_certain = self.world.has_reliable_links() || envelope.is_repeated_request;
-        let event = match self.world.is_bag() {
-            false => SimEvent::Lane { from, to },
-            true if is_certain => SimEvent::Arrive(envelope.clone()),
-            true if self.rng.chance(self.conditions.loss_chance) => {
-                SimEvent::Lose(envelope.clone())
-            }
-            true => SimEvent::Arrive(envelope.clone()),
-        };
-        self.events.push(at, event);
-    }
-
-    /// Schedules an event after the delay of a message.
-    pub(super) fn schedule_delayed(&mut self, event: SimEvent) {
-        let at = self.now + self.delay();
-        self.events.push(at, event);
-    }
-
-    /// Chooses the delay of a message. Some are slower than several election timeouts.
-    fn delay(&mut self) -> Micros {
-        let longest = if self.rng.chance(self.conditions.slow_chance) {
-            5 * self.conditions.election_timeout
-        } else {
-            self.conditions.delay
-        };
-        self.rng.between(longest / 10, longest) + 1
-    }
-
-    fn arrive(&mut self, envelope: SharedEnvelope) {
-        if envelope.is_repeated_request {
-            // `true` delivers the message as a duplicate.
-            self.take_replay_step(ReplayStep::Deliver(envelope, true));
-            return;
-        }
-        if self.world.has_reliable_links() || !self.rng.chance(self.conditions.duplicate_chance) {
-            return self.arrive_once(envelope);
-        }
-        // Deliver a duplicate, and let the remaining copy arrive later.
-        self.take_replay_step(ReplayStep::Deliver(envelope.clone(), true));
-        let later = self.now + self.delay() + self.rng.between(0, self.conditions.election_timeout);
-        self.events.push(later, SimEvent::Arrive(envelope));
-    }
-
-    /// Delivers a message without duplicating it. Reliable links lose a message only after a crash,
-    /// which may have come while it was in flight.
-    fn arrive_once(&mut self, envelope: SharedEnvelope) {
-        let may_lose =
-            self.world.has_reliable_links() && self.world.state.has_crashed_endpoint(&envelope);
-        if may_lose && self.rng.chance(self.conditions.loss_chance) {
-            self.take_replay_step(ReplayStep::Lose(envelope));
-        } else {
-            self.take_replay_step(ReplayStep::Deliver(envelope, false));
-        }
-    }
-
-    /// Delivers the next message of a session.
-    fn arrive_in_order(&mut self, from: NodeId, to: NodeId) {
-        let network = &self.world.state.network;
-        match network.head(from, to).map(|(_, head)| head.clone()) {
-            Some(head) => self.arrive_once(head),
-            None if network.has_queued(from, to) => {
-                // The receiver does not know of the session yet.
-                self.schedule_delayed(SimEvent::Lane { from, to });
-            }
-            None => {}
-        }
-    }
-
-    fn schedule_disk(&mut self, node: NodeId) {
-        if self.world.state.node(node).outstanding > 0 && self.writing.insert(node) {
-            let delay = self.rng.between(1, self.conditions.disk);
-            self.events.push(self.now + delay, SimEvent::Disk(node));
-        }
-    }
-
-    /// Completes a write: usually all that are pending, sometimes only the oldest.
-    fn complete_write(&mut self, node: NodeId) {
-        self.writing.remove(&node);
-        let outstanding = self.world.state.node(node).outstanding as u64;
-        let count = match self.rng.chance(500) {
-            true => outstanding,
-            false => self.rng.between(1, outstanding),
-        };
-        let count = count as u8;
-        self.take_step(ModelStep::Persist { node, count });
-    }
-
-    fn schedule_tick(&mut self, node: NodeId) {
-        let tick = self.conditions.tick;
-        let period = self.rng.between(tick * 3 / 4, tick * 5 / 4);
-        self.events.push(self.now + period, SimEvent::Tick(node));
-    }
-
-    fn schedule_link_events(&mut self) {
-        let all: Vec<_> = self.world.state.network.link_events().collect();
-        for (node, peer, up) in all {
-            if self.link_events.insert((node, peer, up)) {
-                self.schedule_delayed(SimEvent::Link(node, peer, up));
-            }
         }
     }
 

@@ -22,6 +22,7 @@
 //! | `liveness/` | the progress that is required once all faults have ended |
 //! | `event_loop.rs`, `event_queue.rs` | the event loop, and the times of events |
 //! | `faults.rs`, `lost_folders.rs`, `clients.rs`, `repeats.rs` | faults and requests |
+//! | `settling.rs` | the wait until a cluster without requests has finished its work |
 //! | `choices.rs` | checks that a chosen step is possible |
 //! | `world.rs`, `step_judge.rs` | the cluster, one step after the other, and its judgement |
 //! | `shorten.rs`, `similar.rs`, `fewer_nodes.rs` | shorter paths to a violation |
@@ -48,6 +49,7 @@ mod report;
 mod rng;
 mod seed;
 mod seeds;
+mod settling;
 mod shorten;
 mod similar;
 mod step_judge;

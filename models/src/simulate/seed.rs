@@ -16,18 +16,23 @@
 //! liveness phase        (copy)     (copy)      last
 //! ```
 //!
+//! A seed ends at its first violation, and `SeedRun` describes the last recovery that ran.
+//!
 //! An event loop's `world` is its simulated cluster, and `broken` holds the first violation.
 //! Functions here return `None` if the caller's `stopped` asks them to give up.
 
+mod healed_core;
+
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
-use tribunal_machine::quorum::majority;
 
-use crate::checking::check::{CheckResult, NODES_MAX, known_bug};
+use crate::checking::check::{CheckResult, known_bug};
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::SystemSpec;
 use crate::state::shared::content_hash;
 
+pub(crate) use self::healed_core::does_without;
+use self::healed_core::draw_core;
 use super::choices::SimChoice;
 use super::clients::ClientLoad;
 use super::counts::{Counts, GoalCount};
@@ -49,8 +54,9 @@ const RECOVERIES: u64 = 3;
 /// few times as long as a seed, and such bugs seldom need rare faults.
 const THOROUGH_EVERY: u64 = 8;
 
-/// The outcome of one seed. Each recovery overwrites the fields about it. A seed ends at its first
-/// violation, so they describe the recovery that failed, if any.
+/// The outcome of one seed. The counts and the digest cover the whole seed. `broken`, `taken`,
+/// `lines` and the fields from `core` on describe its last recovery, which is the one that failed,
+/// if any.
 pub(super) struct SeedRun {
     pub(super) seed: u64,
     pub(super) counts: Counts,
@@ -187,6 +193,7 @@ pub(super) fn run_under(
     Some(runner.outcome)
 }
 
+/// Runs the phases of one seed, and collects their results in `outcome`.
 struct SeedRunner<'a> {
     seed: u64,
     keeping: Keeping,
@@ -194,37 +201,58 @@ struct SeedRunner<'a> {
     outcome: SeedRun,
 }
 
+/// The result of the recoveries on copies of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Copies {
+    /// No copy has failed. The safety phase itself may have violated a property.
+    Recovered,
+    /// A copy has failed, and `outcome` has its violation.
+    Failed,
+}
+
 impl SeedRunner<'_> {
     /// Runs the safety phase with its recoveries, and leaves the result in `outcome`.
     fn run(&mut self, mut safety: EventLoop) -> Option<()> {
+        if self.recover_copies(&mut safety)? == Copies::Recovered {
+            return self.recover_last(safety);
+        }
+
+        // The report will print the nodes' states on the path to the failed copy. That is
+        // impossible if their `Debug` or their description panics, so try it on the state that was
+        // copied.
+        safety.world.broken = safety.world.format_panic();
+        if safety.world.broken.is_some() {
+            // Report that panic instead. The loop takes no further step, so this only records it.
+            return self.recover_last(safety);
+        }
+        // A copy starts with empty counts, so the safety phase has not been counted yet.
+        self.outcome.counts.add_loop(&safety.counts);
+        Some(())
+    }
+
+    /// Pauses the safety phase at even intervals, and tests that a copy of the cluster recovers.
+    fn recover_copies(&mut self, safety: &mut EventLoop) -> Option<Copies> {
         let (all_steps, all_time) = (safety.conditions.steps, safety.conditions.duration);
         let mut fork_rng = SimRng::new(self.seed, RngStream::Fork);
-        // Pause the safety phase at even intervals, and test that a copy of the cluster recovers.
         for part in 1..RECOVERIES {
             let (steps, time) = (all_steps * part / RECOVERIES, all_time * part / RECOVERIES);
             if !safety.run_until(steps, time, self.stopped) {
                 return None;
             }
-            // Leave a violation of the safety phase to the last `recover`, which records it.
             if safety.world.broken.is_some() {
                 break;
             }
 
             self.recover(safety.fork(fork_rng.split()), &mut fork_rng)?;
-            if self.outcome.broken.is_none() {
-                continue;
+            if self.outcome.broken.is_some() {
+                return Some(Copies::Failed);
             }
-            // The copy has failed, and the report will print the nodes' states. That is impossible
-            // if their `Debug` or their description panics. `format_panic` tries it, and returns
-            // such a panic as a violation, which is then reported instead.
-            safety.world.broken = safety.world.format_panic();
-            if safety.world.broken.is_some() {
-                break;
-            }
-            self.outcome.counts.add_loop(&safety.counts);
-            return Some(());
         }
+        Some(Copies::Recovered)
+    }
 
+    /// Runs the rest of the safety phase, and the last recovery.
+    fn recover_last(&mut self, mut safety: EventLoop) -> Option<()> {
         if !safety.run_to_end(self.stopped) {
             return None;
         }
@@ -238,12 +266,22 @@ impl SeedRunner<'_> {
     }
 
     /// Ends a safety phase, and runs the liveness phase unless a property is violated.
-    fn recover(&mut self, mut safety: EventLoop, core_rng: &mut SimRng) -> Option<()> {
+    fn recover(&mut self, safety: EventLoop, core_rng: &mut SimRng) -> Option<()> {
+        let world = self.end_safety_phase(safety, core_rng);
+        if self.outcome.broken.is_some() {
+            return Some(());
+        }
+        self.run_liveness_phase(world)
+    }
+
+    /// Heals a core, unless a property is violated. Records the safety phase in `outcome`, in place
+    /// of any earlier recovery, and returns its cluster.
+    fn end_safety_phase(&mut self, mut safety: EventLoop, core_rng: &mut SimRng) -> SimCluster {
         self.outcome.has_stalled = false;
         if safety.world.broken.is_none() {
-            // Heal all nodes in a seed with unusual settings, with which the system may tolerate
-            // fewer failures. Also do so in a seed without faults, because a node that stays down
-            // is a fault too.
+            // Heal all nodes if the seed has varied a setting beyond the values that the system
+            // lists for simulations, because it may then tolerate fewer failures. Also do so in a
+            // seed without faults, because a node that stays down is a fault too.
             let needs_all =
                 safety.conditions.has_unusual_settings || safety.conditions.faults.is_empty();
             self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
@@ -251,13 +289,16 @@ impl SeedRunner<'_> {
             // healed, because the liveness phase checks more than progress.
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
         }
-        self.add_loop(&mut safety);
+
+        self.absorb(&mut safety);
         self.outcome.taken = safety.record.taken.unwrap_or_default();
         self.outcome.lines = safety.record.lines.unwrap_or_default();
-        if self.outcome.broken.is_some() {
-            return Some(());
-        }
+        safety.world
+    }
 
+    /// Runs the liveness phase, and records it in `outcome`. A violated invariant or history takes
+    /// precedence over a stall.
+    fn run_liveness_phase(&mut self, world: SimCluster) -> Option<()> {
         let liveness = LivenessPhase {
             seed: self.seed,
             conditions: &self.outcome.conditions,
@@ -265,12 +306,13 @@ impl SeedRunner<'_> {
             keeping: self.keeping,
             is_thorough: self.outcome.is_thorough,
             is_last: self.outcome.is_last,
+            // No counterexample is being shortened, so check all properties.
             shortened_property: None,
             stopped: self.stopped,
         };
-        let (mut healed, stall) = liveness.run(safety.world)?;
+        let (mut healed, stall) = liveness.run(world)?;
         self.judge_whole_history(&mut healed.world);
-        self.add_loop(&mut healed);
+        self.absorb(&mut healed);
 
         let outcome = &mut self.outcome;
         outcome
@@ -289,8 +331,7 @@ impl SeedRunner<'_> {
         Some(())
     }
 
-    /// Checks the clients' history, and records if the check gave up. Steps check only a history of
-    /// up to 32 operations, which can be done incrementally. A longer one is first checked here.
+    /// Checks the clients' whole history, and records if the check gave up.
     fn judge_whole_history(&mut self, world: &mut SimCluster) {
         if world.broken.is_some() {
             return;
@@ -300,8 +341,10 @@ impl SeedRunner<'_> {
             self.outcome.counts.reach(UNJUDGED_HISTORY);
         }
 
-        // Only the last verdict of a seed counts for the goal: it covers the most.
+        // A history of up to 32 operations was checked after each step, so it has no violation left
+        // to find. A *long* history is first checked here.
         if world.has_long_history() {
+            // Only the last verdict of a seed counts for the goal: it covers the most.
             let judged = GoalCount {
                 about: "a seed has hundreds of operations, and the search for their order comes to an end",
                 runs: verdict.is_some().into(),
@@ -313,7 +356,7 @@ impl SeedRunner<'_> {
 
     /// Adds the counts of a finished event loop to the outcome, and moves its violation there, if
     /// any.
-    fn add_loop(&mut self, event_loop: &mut EventLoop) {
+    fn absorb(&mut self, event_loop: &mut EventLoop) {
         let outcome = &mut self.outcome;
         outcome.counts.add_loop(&event_loop.counts);
         outcome.counts.count_goals(&event_loop.world);
@@ -327,57 +370,13 @@ impl SeedRunner<'_> {
 pub(crate) fn system_faults(spec: &SystemSpec) -> Vec<Fault> {
     let may = |fault: &Fault| match fault {
         Fault::Kill | Fault::Halt | Fault::Damage if !spec.assumptions.has_crashes => false,
+        // Only a system with connections has any to break.
         Fault::Break => spec.assumptions.links == Links::Sessions,
+        // The system says whether its nodes may stop for good in a simulation.
         Fault::Halt => (spec.draws)().halts,
         // Only data outside the journal can be damaged.
         Fault::Damage => spec.has_bulk,
         Fault::Kill | Fault::Pause | Fault::Partition => true,
     };
     Fault::ALL.into_iter().filter(may).collect()
-}
-
-/// Chooses a random core of at least a majority. If that core need not make progress, returns all
-/// nodes, or none if even they need not.
-fn draw_core(world: &SimCluster, needs_all: bool, rng: &mut SimRng) -> Vec<NodeId> {
-    let all: Vec<NodeId> = world.state.nodes().collect();
-    let least = majority(all.len()) as u64;
-    let size = rng.between(least, all.len() as u64) as usize;
-    let drawn = rng.sample(all.clone(), if needs_all { all.len() } else { size });
-    let must_progress = |core: &Vec<_>| world.model.system.must_progress(&world.state, core);
-    [drawn, all]
-        .into_iter()
-        .find(must_progress)
-        .unwrap_or_default()
-}
-
-/// Returns whether a new cluster must make progress without the nodes in `gone`. False if it is too
-/// large for a model.
-///
-/// `tribunal run` asks this about real servers, so that it demands the same progress as
-/// `draw_core`. `settings` are those of the servers.
-pub(crate) fn does_without(
-    spec: &SystemSpec,
-    nodes: u8,
-    gone: &[NodeId],
-    settings: &[(&str, u8)],
-) -> bool {
-    let mut bounds = (spec.default_bounds)();
-    // The default bounds may set values that only suit a search. Reset them, and then apply the
-    // servers'.
-    for setting in (spec.settings)() {
-        bounds = bounds.with_setting((spec.settings)(), setting.name, setting.default);
-    }
-    for (name, value) in settings {
-        bounds = bounds.with_setting((spec.settings)(), name, *value);
-    }
-    bounds.nodes = nodes;
-    if !(1..=NODES_MAX).contains(&nodes) {
-        return false;
-    }
-
-    let (bug, operations) = (None, None);
-    let world = SimCluster::new(spec, &bounds, bug, operations);
-    let remaining = world.state.nodes().filter(|node| !gone.contains(node));
-    let remaining: Vec<NodeId> = remaining.collect();
-    world.model.system.must_progress(&world.state, &remaining)
 }

@@ -5,38 +5,16 @@
 //! little of everything, and misses states that need much of one thing or none of another. So each
 //! seed leaves out most kinds of faults and overdoes others.
 //!
-//! # Kinds of seeds
+//! `SwarmSpace` has the options that all seeds share. `SwarmConfig::draw` picks the conditions of
+//! one seed from them: `draw_usual` chooses all conditions, with the size and the settings from
+//! `settings.rs`, and `shapes.rs` then makes some seeds long, small or busy. After the faults,
+//! `fault_free` derives the conditions under which the cluster must recover.
 //!
-//! `draw_usual` chooses all conditions. Some seeds then get a special shape:
-//!
-//! | kind | how many | has |
-//! |---|---|---|
-//! | long | every hundredth, if the system allows it | about 200 operations, and no retries |
-//! | small | three in ten of the rest | three nodes, a few operations at nearly the same time, and many lost and late messages |
-//! | busy | half of the rest | the system's maximum of operations, usually 32, most of which get a response |
-//!
-//! A *tuned* system, such as Raft, has chosen its own sizes and settings, so it gets no small or
-//! busy seeds. Half of all seeds take their operations from a workload of `tribunal run`, and half
-//! from the system's own fixed list, its *plan*.
-//!
-//! `SwarmSpace` has the options that all seeds share, and `SwarmConfig::draw` picks the conditions
-//! of one seed from them. After the faults, `fault_free` derives the conditions under which the
-//! cluster must recover. The functions at the end of the file choose the size and the settings.
-//!
-//! # Settings
-//!
-//! `spec.draws` has the system's ranges for all random choices. A setting gets its value by the
-//! first rule that applies:
-//!
-//! 1. The user has *fixed* it with `--set`.
-//! 2. The system has *listed* values for it in `draws`, of which a seed takes one.
-//! 3. It has its default. But half of the seeds may *vary* it, and take a value from one of the
-//!    system's predefined searches, or one near the default.
-//!
-//! A varied setting may change how many failures the system tolerates. So such a seed tests
-//! recovery only with all nodes up.
+//! Half of all seeds take their operations from a workload of `tribunal run`, and half from the
+//! system's own fixed list, its *plan*.
 
-use std::collections::BTreeSet;
+mod settings;
+mod shapes;
 
 use crate::definition::bounds::{Bounds, Limit, Setting};
 use crate::definition::system::Clients;
@@ -44,6 +22,8 @@ use crate::definition::system::WorkloadOp;
 use crate::erased::dyn_system::SystemSpec;
 use tribunal_histories::named_enum;
 
+pub(super) use self::settings::check_settings;
+use self::settings::{SettingValues, draw_bounds, usual_values, varied_values, vary_settings};
 use super::features::{self, SwarmFeature};
 use super::rng::{RngStream, SimRng};
 use super::seed::SimSetup;
@@ -61,7 +41,8 @@ pub(super) struct SwarmConfig {
     pub(super) bounds: Bounds,
     /// The workload and its operations, unless clients follow the system's plan.
     pub(super) workload: Option<(&'static str, Vec<WorkloadOp>)>,
-    /// True if a setting was varied. The system's promises of progress may not hold for that value.
+    /// True if the seed has moved a setting off its default, although the system lists no values
+    /// for it. The system's promises of progress may not hold for the new value.
     pub(super) has_unusual_settings: bool,
 
     /// The election timeout. Election timers take one to two times this long.
@@ -138,18 +119,9 @@ named_enum! {
 /// faults. Leaders that are about to step down may lose some.
 pub(super) const RESERVED: u8 = 4;
 
-/// One seed in this many is long, if the system allows it. A long seed takes as long as ten others.
-const LONG_EVERY: u64 = 100;
-
 /// In one of this many seeds, a refusal ends an operation. Few properties look at refusals, and
 /// such a seed has fewer operations that take effect.
 const REFUSALS_EVERY: u64 = 16;
-
-/// The share of small seeds in thousandths, unless the system is tuned.
-const SMALL_PERMILLE: u64 = 300;
-
-/// The share of busy seeds among the others, in thousandths.
-const BUSY_PERMILLE: u64 = 500;
 
 /// The smallest cluster that has a majority and a minority.
 pub(super) const SMALL_NODES: u8 = 3;
@@ -160,39 +132,23 @@ pub(super) struct SwarmSpace {
     /// The things that a seed turns on or off, such as a kind of fault or lossy links.
     pub(super) features: Vec<SwarmFeature>,
     /// The possible values of each setting in a seed that does not vary settings.
-    listed: SettingValues,
+    usual: SettingValues,
     /// The possible values of each setting in a seed that does.
     pub(super) varied: SettingValues,
-    /// True if the system has chosen its own sizes and settings.
+    /// True if the system has chosen its own sizes and settings. Seeds then keep closer to them.
     is_tuned: bool,
 }
 
-/// The name of each of the system's settings, with the values that a seed chooses from.
-type SettingValues = Vec<(&'static str, Vec<u8>)>;
-
 impl SwarmSpace {
     pub(super) fn new(spec: &SystemSpec, fixed: &[(&'static str, u8)], faults: Vec<Fault>) -> Self {
-        // No flag says that a system is tuned. The sign is that its author has also taken the
-        // trouble to define `bases`, from which `tribunal check` generates searches.
+        // No flag says that a system is tuned. An author who tunes the searches of `tribunal
+        // check`, by defining `bases`, is taken to have tuned the simulations too.
         let is_tuned = !(spec.bases)().is_empty();
-        let (profiles, checked_features) = ((spec.profiles)(), (spec.features)());
-        let other_values = |setting: &Setting| {
-            let of_predefined_searches = profiles
-                .iter()
-                .map(|it| it.bounds.setting((spec.settings)(), setting.name));
-            // Try values near the default only if `tribunal check` varies this setting too. Any
-            // other setting may state an assumption that a property depends on.
-            let mut varied_by_check = checked_features.iter().flat_map(|it| &it.settings);
-            let may_vary = varied_by_check.any(|(name, _)| *name == setting.name);
-            let near_default = setting.other_values().filter(|_| may_vary && !is_tuned);
-            of_predefined_searches.chain(near_default).collect()
-        };
-
         SwarmSpace {
             features: features::all_features(spec, &faults),
             faults,
-            listed: setting_values(spec, fixed, &|_| Vec::new()),
-            varied: setting_values(spec, fixed, &other_values),
+            usual: usual_values(spec, fixed),
+            varied: varied_values(spec, fixed, is_tuned),
             is_tuned,
         }
     }
@@ -218,113 +174,6 @@ impl SwarmConfig {
         self
     }
 
-    /// Chooses usual conditions, and then makes some seeds long, small or busy.
-    fn draw_any(setup: &SimSetup<'_>, seed: u64) -> Self {
-        let usual = SwarmConfig::draw_usual(setup, seed);
-        let rng = &mut SimRng::new(seed, RngStream::Length);
-        if setup.spec.has_long_seeds && seed.is_multiple_of(LONG_EVERY) {
-            return usual.make_long(rng);
-        }
-        if !setup.space.is_tuned && rng.chance(SMALL_PERMILLE) {
-            return usual.make_small(setup, rng);
-        }
-        if !setup.space.is_tuned && rng.chance(BUSY_PERMILLE) {
-            return usual.make_busy(setup, seed, rng);
-        }
-        usual
-    }
-
-    /// Returns conditions under which a few operations on one key collide, in a small cluster that
-    /// loses and reorders many messages. In a usual seed, the first operation is mostly over before
-    /// the second begins, and some bugs show only at the first decision.
-    fn make_small(self, setup: &SimSetup<'_>, rng: &mut SimRng) -> Self {
-        let small = self.with_nodes(setup, SMALL_NODES).unwrap_or(self);
-        let writes = rng.between(2, 4) as u8 + RESERVED;
-        let reads = small.bounds.get(Limit::Reads).min(rng.between(1, 3) as u8);
-        let few_operations = small
-            .bounds
-            .with(Limit::Operations, writes)
-            .with(Limit::Reads, reads);
-
-        // Prefer the system's own plan of operations, which keeps to one key. `None` stands for it
-        // in the list of workloads. A workload that the user has chosen stays.
-        let has_plan = setup.spec.workloads.iter().any(Option::is_none);
-        let workload = small.workload.clone().filter(|_| !has_plan);
-        let delay = small.election_timeout / rng.one_of(&[2, 4, 8]);
-        SwarmConfig {
-            // A workload's operations were generated for the old bounds.
-            bounds: if workload.is_some() {
-                small.bounds
-            } else {
-                few_operations
-            },
-            workload,
-            delay,
-            slow_chance: rng.one_of(&[50, 250]),
-            loss_chance: rng.one_of(&[150, 300]),
-            disk: small.disk.min(delay / 4),
-            request_every: delay / rng.one_of(&[1, 4, 16]),
-            open_max: 4,
-            to_leader: 300,
-            steps: small.steps.min(300),
-            ..small
-        }
-    }
-
-    /// Returns conditions under which nearly all operations get a response, a few of them between
-    /// one change of leaders and the next. In a usual seed, slow disks or links often let only a
-    /// handful through.
-    fn make_busy(self, setup: &SimSetup<'_>, seed: u64, rng: &mut SimRng) -> Self {
-        let small = self
-            .with_nodes(setup, SMALL_NODES)
-            .filter(|_| rng.chance(700));
-        let busy = small.unwrap_or(self);
-        let draws = (setup.spec.draws)();
-        let reads = busy.bounds.get(Limit::Reads).min(rng.between(1, 8) as u8);
-        let writes = draws.operations_max + draws.reads_max - reads;
-        let bounds = busy
-            .bounds
-            .with(Limit::Operations, writes)
-            .with(Limit::Reads, reads);
-
-        // The bounds have changed, so take the workload's operations again.
-        let workload = busy.workload.as_ref().and_then(|(name, _)| {
-            let mut all = setup.spec.workloads.iter().flatten();
-            Some((
-                *name,
-                all.find(|it| it.name == *name)?.operations(seed, &bounds),
-            ))
-        });
-
-        // A partition leaves two sides that both go on working, which other faults do not.
-        let can_be_split = setup.space.faults.contains(&Fault::Partition);
-        let faults = match can_be_split && rng.chance(500) {
-            true => vec![Fault::Partition],
-            false => busy.faults.clone(),
-        };
-
-        let (election_timeout, short_delay) = (busy.election_timeout, busy.election_timeout / 20);
-        SwarmConfig {
-            bounds,
-            workload,
-            faults,
-            early_chance: rng.one_of(&[150, 400]),
-            delay: short_delay,
-            slow_chance: rng.one_of(&[0, 50]),
-            loss_chance: rng.one_of(&[100, 300, 500]),
-            disk: busy.disk.min(short_delay),
-            fault_every: election_timeout,
-            fault_lasts: 3 * election_timeout,
-            request_every: election_timeout / rng.one_of(&[1, 1, 2]),
-            // The checker of histories can try every order of this many operations.
-            open_max: 8,
-            to_leader: 950,
-            duration: 100 * election_timeout,
-            steps: 2_500,
-            ..busy
-        }
-    }
-
     /// Returns the same conditions in a cluster of this size, if seeds may have that size.
     pub(super) fn with_nodes(&self, setup: &SimSetup<'_>, nodes: u8) -> Option<Self> {
         let bounds = self.bounds.with_nodes(nodes);
@@ -334,44 +183,6 @@ impl SwarmConfig {
             bounds,
             ..self.clone()
         })
-    }
-
-    /// Returns conditions under which hundreds of operations complete, with compactions, membership
-    /// changes and elections between them.
-    fn make_long(self, rng: &mut SimRng) -> Self {
-        let bounds = self.bounds;
-        let bounds = bounds.with(Limit::Operations, rng.between(150, 200) as u8);
-        let bounds = bounds.with(Limit::Reads, rng.between(20, 50) as u8);
-        let bounds = bounds.with(Limit::Compactions, 1).with(Limit::Changes, 1);
-        // With retries, each operation would need a client session, and every snapshot would have
-        // them all.
-        let bounds = bounds.with(Limit::Retries, 0);
-
-        let (election_timeout, short_delay) = (self.election_timeout, self.election_timeout / 20);
-        SwarmConfig {
-            bounds,
-            workload: None,
-            early_chance: self.early_chance.min(20),
-            delay: self.delay.min(short_delay),
-            slow_chance: self.slow_chance.min(5),
-            loss_chance: self.loss_chance.min(20),
-            duplicate_chance: self.duplicate_chance.min(20),
-            tick: self.tick.max(election_timeout),
-            disk: self.disk.min(short_delay),
-            fault_every: 6 * election_timeout,
-            fault_lasts: 4 * election_timeout,
-            amid_writes: self.amid_writes.min(2),
-            amid_sends: self.amid_sends.min(2),
-            at_leader: 700,
-            request_every: election_timeout / 8,
-            open_max: 8,
-            administer_every: election_timeout,
-            to_leader: 950,
-            counts_refusals: false,
-            duration: 60 * election_timeout,
-            steps: 10_000,
-            ..self
-        }
     }
 
     /// Chooses all conditions of an ordinary seed. A value that a list has twice is twice as
@@ -522,111 +333,10 @@ impl SwarmConfig {
 /// The time in which a healed cluster must make progress, in election timeouts.
 const LIVENESS_TIMEOUT: u64 = 100;
 
-/// The number of a node's longest waits that a recovery may take. A node may wait for a second
-/// lease after the first. And each wait may take twice as long as its ticks suggest: a tick is
-/// skipped if its clock would get too far ahead of the others, which happens to up to half of them.
+/// The number of a node's longest waits that a recovery may take: 2 waits, each 2 times as long as
+/// its ticks suggest.
+///
+/// - A node may wait for a second lease after the first.
+/// - Up to half of all ticks are skipped, because their clock would get too far ahead of the
+///   others.
 const WAIT_FACTOR: u64 = 4;
-
-/// The number of attempts to choose settings that do not conflict with the fixed ones.
-const DRAWS_MAX: usize = 100;
-
-/// Chooses the cluster size, the settings and the numbers of operations. Also turns retries and
-/// each kind of operator's request on or off.
-fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
-    let (spec, values) = (setup.spec, &setup.space.listed);
-    let draws = (spec.draws)();
-    let fits = |bounds: &Bounds| spec.refusal(bounds).is_none();
-    let mut attempts = (0..DRAWS_MAX).map(|_| {
-        let nodes = Bounds::of(rng.one_of(draws.nodes));
-        let values = values.iter().map(|(name, all)| (*name, rng.one_of(all)));
-        with_settings(spec, nodes, values)
-    });
-    let fitting = attempts.find(fits);
-    // If no attempt fits, fall back on the fixed settings with defaults for the rest.
-    let bounds = fitting.or_else(|| fixed_bounds(setup).find(fits));
-    let bounds = bounds.expect("some cluster has the settings that are fixed");
-
-    let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
-    let reads_min = pair.contains(&SwarmFeature::Allows(Limit::Reads)).into();
-    let reads = rng.between(reads_min, draws.reads_max.into()) as u8;
-    let bounds = bounds
-        .with(Limit::Operations, operations)
-        .with(Limit::Reads, reads);
-    ON_OFF_LIMITS.into_iter().fold(bounds, |bounds, limit| {
-        let is_on = rng.chance(400) || pair.contains(&SwarmFeature::Allows(limit));
-        bounds.with(limit, is_on.into())
-    })
-}
-
-/// In half of the seeds, varies the settings that are neither fixed nor listed.
-fn vary_settings(setup: &SimSetup<'_>, mut bounds: Bounds, rng: &mut SimRng) -> Bounds {
-    let (spec, space) = (setup.spec, &setup.space);
-    let varies_settings = rng.chance(500);
-    if !varies_settings {
-        return bounds;
-    }
-
-    // A setting has the same values in both lists if it is fixed, listed, or has only its default.
-    let both_lists = space.listed.iter().zip(&space.varied);
-    for (_, (name, values)) in both_lists.filter(|(listed, varied)| listed != varied) {
-        let candidate = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
-        if spec.refusal(&candidate).is_none() {
-            bounds = candidate;
-        }
-    }
-    bounds
-}
-
-/// Returns the values that seeds choose from. A setting that is neither fixed nor listed has its
-/// default, and its `other_values`.
-fn setting_values(
-    spec: &SystemSpec,
-    fixed: &[(&'static str, u8)],
-    other_values: &dyn Fn(&Setting) -> Vec<u8>,
-) -> SettingValues {
-    let draws = (spec.draws)().settings;
-    let values = |setting: &Setting| {
-        let given = fixed.iter().rfind(|(name, _)| *name == setting.name);
-        let listed = draws.iter().find(|(name, _)| *name == setting.name);
-        let values = match (given, listed) {
-            (Some((_, value)), _) => vec![*value],
-            (None, Some((_, []))) => vec![setting.default],
-            (None, Some((_, values))) => values.to_vec(),
-            (None, None) => {
-                let all = other_values(setting).into_iter().chain([setting.default]);
-                Vec::from_iter(BTreeSet::from_iter(all))
-            }
-        };
-        (setting.name, values)
-    };
-    (spec.settings)().iter().map(values).collect()
-}
-
-fn with_settings(
-    spec: &SystemSpec,
-    bounds: Bounds,
-    values: impl Iterator<Item = (&'static str, u8)>,
-) -> Bounds {
-    let settings = (spec.settings)();
-    values.fold(bounds, |bounds, (name, value)| {
-        bounds.with_setting(settings, name, value)
-    })
-}
-
-/// Returns the bounds with only the fixed settings, for each cluster size.
-fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
-    let SimSetup { spec, fixed, .. } = *setup;
-    let sizes = (spec.draws)().nodes.iter();
-    sizes.map(|nodes| with_settings(spec, Bounds::of(*nodes), fixed.iter().copied()))
-}
-
-/// Fails if the system refuses the fixed settings at every cluster size.
-pub(super) fn check_settings(setup: &SimSetup<'_>) -> Result<(), String> {
-    let refusals = fixed_bounds(setup).map(|bounds| setup.spec.refusal(&bounds));
-    // This is `None` as soon as one size has no refusal.
-    let refusal_of_each_size = refusals.collect::<Option<Vec<_>>>();
-    match refusal_of_each_size.and_then(|mut all| all.pop()) {
-        Some(why) => Err(why),
-        None => Ok(()),
-    }
-}

@@ -127,6 +127,16 @@ pub enum Stage<R> {
     Failed,
 }
 
+impl<R> Stage<R> {
+    /// The result of a completed operation.
+    pub fn result(&self) -> Option<&R> {
+        match self {
+            Stage::Ok(result) => Some(result),
+            _ => None,
+        }
+    }
+}
+
 impl<R> OpProgress<R> {
     /// Returns whether no request was accepted, so that the operation never takes effect.
     pub fn has_failed(&self) -> bool {
@@ -157,6 +167,17 @@ impl<R> OpProgress<R> {
 
     pub(crate) fn mark_owed_by(&mut self, node: NodeId) {
         self.owing |= node_bit(node);
+    }
+
+    /// Returns whether some node can still respond. A node that has crashed cannot.
+    pub(crate) fn is_owed_by_some_node(&self) -> bool {
+        self.owing != 0
+    }
+
+    /// Returns whether the operation is open, and one of its requests has had no response. That
+    /// includes a request whose node has crashed, and will never respond.
+    pub(crate) fn has_unanswered_request(&self) -> bool {
+        matches!(self.stage, Stage::Open { pending: 1.., .. })
     }
 
     pub(crate) fn is_owed_by(&self, node: NodeId) -> bool {

@@ -10,6 +10,11 @@
 //! property reads a part that a shortcut affects, the search restarts without that shortcut. Every
 //! property is assumed to read `halted`, so its methods report nothing.
 //!
+//! Some methods also report `Parts::COUNTS`, which is a warning and no part of its own. With
+//! `--crashes any` or `--duplicates any`, a state does not count those events, and a delivered
+//! message may stay in flight. These methods would then mislead a property, so the search ends with
+//! an error.
+//!
 //! A *session* is an ordered connection between two nodes, like TCP. Only some systems have them.
 
 use std::fmt;
@@ -85,8 +90,6 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        // With `--crashes any` or `--duplicates any`, the search does not count those events.
-        // A property would get a wrong count, so reading `COUNTS` ends such a search with an error.
         record_read(Parts::BUDGETS | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
@@ -98,14 +101,11 @@ impl AnyCluster {
     }
 
     /// Returns whether every operation was invoked and every request answered, even if with
-    /// `Unknown`.
+    /// `Unknown`. A request that was lost in a crash stays unanswered.
     pub fn is_everything_answered(&self) -> bool {
         record_read(Parts::CLIENTS);
         let waits = |each: &OpProgress<()>| {
-            matches!(
-                each.stage,
-                Stage::Planned | Stage::Open { pending: 1.., .. }
-            )
+            matches!(each.stage, Stage::Planned) || each.has_unanswered_request()
         };
         !self.ops().iter().any(waits)
     }
@@ -114,15 +114,15 @@ impl AnyCluster {
     /// none, and `Unknown` counts as a response.
     pub fn is_awaited(&self) -> bool {
         record_read(Parts::CLIENTS);
-        self.ops().iter().any(|each| each.owing != 0)
+        self.ops().iter().any(OpProgress::is_owed_by_some_node)
     }
 
     /// Returns whether no client waits, and either all have been answered or there was a fault.
     ///
-    /// This is the default of `ModelSystem::may_end`, so most searches call it. If its reads
-    /// counted, they would all lose the shortcuts that skip a refused request or an idle crash. So
-    /// `is_stuck` decides instead. It reports a read of the clients' history only if a state would
-    /// be stuck but for a request, which such a skipped step could have used up.
+    /// This method reports no reads. It is the default of `ModelSystem::may_end`, so most searches
+    /// call it, and they would all lose their shortcuts for clients and faults. The search's test
+    /// for stuck states makes up for that: `is_stuck` reports the read in the one case in which a
+    /// shortcut could hide a stuck state.
     #[doc(hidden)] // for `Protocol`
     pub fn has_served_clients(&self) -> bool {
         let evaluate = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
@@ -311,10 +311,9 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight. Where links may duplicate messages, equal messages are listed once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
-        // With `--duplicates any`, a delivered message stays in flight. This list would then be
-        // wrong, so reading `COUNTS` ends such a search with an error.
         record_read(Parts::MESSAGES | Parts::COUNTS);
-        // Reliable links never duplicate a message, so each copy was really sent.
+        // `handles` lists equal messages of an unordered network only once. But reliable links
+        // never duplicate a message, so each further copy was really sent, and is listed too.
         let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();
         let copies = self.network.further_copies().filter(move |_| counts_copies);
         let all = self.network.handles().chain(copies);

@@ -58,7 +58,7 @@ where
 }
 
 /// Describes a value of this state machine that was read back differently, if there was one.
-pub(crate) fn first_change(machine: &str) -> Option<String> {
+pub(crate) fn round_trip_mismatch(machine: &str) -> Option<String> {
     CHANGES.lock().get(machine).cloned()
 }
 

@@ -109,7 +109,7 @@ impl ReactionKey {
             AnyInput::Damage(kept) => pack(7, kept, 0),
             AnyInput::Choose(case) => pack(8, case, 0),
             AnyInput::LoseFolder => pack(9, 0, 0),
-            AnyInput::Repeat(..) => unreachable!("only simulations repeat operations"),
+            AnyInput::Repeat { .. } => unreachable!("only simulations repeat operations"),
         };
         ReactionKey(u64::from(node.number()) << 32 | u64::from(input_bits))
     }

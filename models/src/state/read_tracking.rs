@@ -5,28 +5,22 @@
 //! declare what they read. So a caller runs the judgement in `track_reads`, and each accessor of
 //! the state calls [`record_read`].
 //!
-//! A simulation repeats a judgement only after steps that change a part that it has read. A search
-//! has three optimisations that a read can turn off:
+//! A simulation repeats a judgement only after steps that change a part that it has read.
 //!
-//! - *Reuse*: states that differ only in their messages and budgets share one result of a judgement
-//!   ([`crate::state::delta`]). A *budget* is what remains of a bound, such as one more crash.
-//! - *Shortcuts* skip steps, such as the loss of a message, or an *idle* crash or timeout, which
-//!   leaves its node unchanged. If a judgement reads a part that the skipped step would have
-//!   changed, the search restarts without that shortcut ([`crate::reductions::shortcuts`]).
-//! - With *any number* of crashes or duplicates as its bound, a search does not count them. A
-//!   judgement would read a wrong count, so the search ends, and needs finite bounds.
+//! A search takes *shortcuts*. Each skips steps that change only some parts. If a judgement reads
+//! one of these parts, the search restarts without that shortcut
+//! ([`crate::reductions::shortcuts`]).
 //!
-//! | part | accessor | a read turns off |
-//! |---|---|---|
-//! | `MACHINES` | `shown`, `believed` | the shortcut for disk writes |
-//! | `GHOST` | `ghost` | the shortcuts for disk writes and refused requests |
-//! | `CLIENTS` | `operations`, `is_awaited`, … | the shortcuts for disk writes, refused requests and idle crashes |
-//! | `HAD_FAULTS` | `had_faults` | the shortcuts for disk writes and idle crashes |
-//! | `MESSAGES` | `messages` | reuse; the shortcuts for disk writes, and lost and ignored messages |
-//! | `BUDGETS` | `left` | reuse; the shortcuts for disk writes, ignored messages, and idle crashes and timeouts |
-//! | `COUNTS` | `messages`; `left` of crashes or duplicates | any number |
-//! | `DISKS`, `CLOCKS`, `ANY_RESULT` | `durable`, `clock`, `has_any_result` | nothing in a search |
-//! | `FAULTS` | none: always counts as read | nothing in a search |
+//! | a shortcut skips | the skipped step would have changed |
+//! |---|---|
+//! | the loss of a message | `MESSAGES` |
+//! | the delivery of a message that its receiver ignores | `MESSAGES`, `BUDGETS` |
+//! | a request that a node refuses at once | `CLIENTS`, `GHOST` |
+//! | a timeout that leaves its node unchanged | `BUDGETS` |
+//! | a crash that leaves its node unchanged | `BUDGETS`, `HAD_FAULTS`, `CLIENTS` |
+//! | a node's wait for a disk write, and any crash during that wait | `MACHINES`, and all parts above |
+//!
+//! A search has two more optimisations, which are described at `BEYOND_CORE` and `COUNTS`.
 
 use std::cell::Cell;
 use std::ops::{BitOr, BitOrAssign};
@@ -37,9 +31,9 @@ pub(crate) struct Parts(pub(crate) u16);
 
 impl Parts {
     pub(crate) const NONE: Parts = Parts(0);
-    /// The state machine of any node, and whether it is *shown* to invariants. It is hidden while
-    /// one of its outputs waits for the disk. Nobody has heard of that state yet, and a crash could
-    /// undo it. So it may contradict the other nodes even in a correct protocol.
+    /// The state machine of any node, and whether it is hidden from invariants. It is hidden while
+    /// one of its outputs waits for the disk. No other node has heard of that state yet, and a
+    /// crash could undo it. So it may contradict the other nodes even in a correct protocol.
     pub(crate) const MACHINES: Parts = Parts(1);
     pub(crate) const DISKS: Parts = Parts(1 << 1);
     pub(crate) const CLOCKS: Parts = Parts(1 << 2);
@@ -49,23 +43,25 @@ impl Parts {
     pub(crate) const CLIENTS: Parts = Parts(1 << 4);
     /// The messages in flight.
     pub(crate) const MESSAGES: Parts = Parts(1 << 5);
-    /// The stopped nodes, and whether there was a fault. Both seldom change, so every judgement is
-    /// assumed to read them.
+    /// The stopped nodes, and whether there was a fault. This part is only for simulations. It
+    /// seldom changes, so it has no accessor, and every judgement is assumed to read it.
     pub(crate) const FAULTS: Parts = Parts(1 << 6);
-    /// The parts of `MESSAGES` and `BUDGETS` that are wrong if a bound is "any number": all
-    /// messages, because a delivered one then stays in flight, and the budgets for duplicates and
-    /// crashes. A read of these records `COUNTS` in addition to `MESSAGES` or `BUDGETS`.
+    /// Not a part of its own, but a flag that the judgement needs finite bounds.
+    ///
+    /// With "any number" of crashes or duplicates as its bound, a search does not count them, and
+    /// keeps each delivered message in flight. So the messages and these two budgets are wrong. A
+    /// read of them sets this flag in addition to `MESSAGES` or `BUDGETS`, and ends such a search.
     pub(crate) const COUNTS: Parts = Parts(1 << 7);
-    /// The budget for any kind of event.
+    /// The remainder of each bound, such as one more crash.
     pub(crate) const BUDGETS: Parts = Parts(1 << 8);
-    /// The flag that there was a fault, if a judgement really reads it. The shortcuts need this,
-    /// because a crash that they skip would have set the flag. They cannot go by `FAULTS`: that
-    /// always counts as read, so they would always be off.
+    /// The flag that there was a fault, as the accessor `had_faults` returns it. This part is for
+    /// searches. With `FAULTS` in its place, the shortcuts that skip a crash would always be off.
     pub(crate) const HAD_FAULTS: Parts = Parts(1 << 9);
     /// The fact that some client has a result. Unlike the rest of the history, no shortcut changes
     /// it.
     pub(crate) const ANY_RESULT: Parts = Parts(1 << 10);
-    /// The parts that prevent reuse. The rest of a state is called its *core*.
+    /// The parts outside the *core* of a state. All states with the same core share one result of a
+    /// judgement, unless it reads these parts ([`crate::state::delta`]).
     pub(crate) const BEYOND_CORE: Parts = Parts(Parts::MESSAGES.0 | Parts::BUDGETS.0);
     pub(crate) const ALL: Parts = Parts(u16::MAX);
 

@@ -11,26 +11,20 @@
 //! The two are separate so that the first can be cached. The *core* of a state is all but its
 //! network and its remaining bounds, and many states share a core.
 //!
-//! A message is *dead* if the system declares that it can no longer affect its receiver, such as a
-//! vote for an old term. That declaration is always verified:
-//!
-//! - With the reduction `dead`, such messages are dropped: new ones by `live_messages`, and those
-//!   in flight by `network_delta`. The *audit* records the drops, and verifies after the search
-//!   that none of these messages would have had an effect.
-//! - Without the reduction, they arrive, and `check_dead_message` reports any effect as a
-//!   violation.
+//! A message is *dead* if the system declares that it can no longer affect its receiver. The module
+//! `dead_messages` drops such messages, or verifies that they have no effect.
 
-use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
+mod dead_messages;
+
+use crate::checking::judge::{NO_PANIC, NO_STUCK_STATE};
 use crate::checking::panics::catch_panic;
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::AnyOutput;
 use crate::state::cluster::AnyCluster;
-use crate::state::delta::{CoreDelta, NetworkDelta, SentMessages};
-use crate::state::labels::{AnyEnvelope, AnyNode};
+use crate::state::delta::{CoreDelta, NetworkDelta};
 use crate::state::memo::AnyReaction;
 use crate::state::read_tracking::{Parts, track_reads};
-use crate::state::shared::Shared;
-use crate::steps::action::{Action, ModelStep, NodeOutcome};
+use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
 impl AnyModel {
@@ -48,8 +42,9 @@ impl AnyModel {
     ///
     /// - `Stuck` asks whether messages can be lost. A step without a reaction is never cached.
     /// - `check_rules` may read anything. A reaction that breaks a rule is never cached.
-    /// - `check_dead_message` reads the delivered message. That matters only if the reaction has an
-    ///   effect, and such a reaction belongs to one message. So the key implies the message.
+    /// - `check_dead_message` reads the delivered message, but only if the reaction has an effect.
+    ///   Such a reaction is stored and numbered for one node state and one message, even if another
+    ///   message gives an equal result. The key has that number, and so implies the message.
     pub(crate) fn core_delta(&self, state: &AnyCluster, action: &Action) -> CoreDelta {
         let mut core = CoreDelta::unchanged(state);
         // A panic in the system's code is a violation, and any partial effect is discarded.
@@ -62,15 +57,19 @@ impl AnyModel {
 
     fn fill_core_delta(&self, state: &AnyCluster, core: &mut CoreDelta, action: &Action) {
         self.check_dead_message(state, core, action);
-        // The audit will deliver each dropped message to all later states of its receiver, so it
-        // needs every step of a node.
+
+        // The next two notes depend only on the node and its reaction. So they are already made if
+        // the cache has this step.
+        //
+        // The *audit* of dead messages will deliver each dropped message to all later states of its
+        // receiver, so it needs every step of a node.
         if let (Some(audit), Some(id), Some(reaction)) =
             (&self.audit, action.node(), &action.reaction)
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
-        // Record the kind of this step. A default check prefers to widen the searches that have
-        // many kinds of steps.
+        // `meetings` measures what the search covers, which includes the kinds of its steps. A
+        // default check prefers to widen the searches that have many kinds.
         if let Some(meetings) = &self.meetings {
             meetings.note_step(state, action);
         }
@@ -97,7 +96,7 @@ impl AnyModel {
         }
 
         if let Some(outcome) = action.outcome() {
-            core.sent = self.live_messages(state, core.halted, &outcome);
+            self.keep_only_live_sends(state, core, &outcome);
         }
         // With unlimited duplicates, the network is a set, which holds one copy of each message.
         // A second copy can arise in two ways. The step may send the same message twice, which
@@ -128,57 +127,19 @@ impl AnyModel {
             if applies {
                 self.break_property(core, violation.clone());
             } else {
-                // The step breaks the rule, and only the condition excuses it. The shortcut
-                // `HarmlessPersists` completes a disk write at once, and so skips the states in
-                // which the node still waits for it. The condition might hold in those, so the
-                // search must restart without that shortcut.
-                //
-                // Shortcuts are turned off by reads. So report a read of the nodes' state machines,
-                // even if there was none. That read turns off only this shortcut.
-                self.note_read(Parts::MACHINES);
+                // The step breaks the rule, and only the condition excuses it. With the shortcut
+                // `HarmlessPersists`, a disk write completes at once, so the search never takes
+                // this step while a write is still pending. The condition might hold then. Its own
+                // reads need not show that: a read of the disks turns off no shortcut.
+                self.turn_off_harmless_persists();
             }
         }
     }
 
-    /// Reports a message that has an effect although the system declared it dead.
-    fn check_dead_message(&self, state: &AnyCluster, core: &mut CoreDelta, action: &Action) {
-        let ModelStep::Deliver { slot, to, .. } = action.step else {
-            return;
-        };
-        let message = state.network.at(slot);
-        // With the reduction, dead messages are dropped before they can arrive.
-        let is_checked =
-            self.checks_dead_messages && !self.settings.reductions.dead && !action.is_no_op();
-        if is_checked && self.system.is_dead(message, state.node(to)) {
-            self.break_property(core, self.dead_message_violation(message));
-        }
-    }
-
-    pub(crate) fn dead_message_violation(&self, message: &AnyEnvelope) -> Violation {
-        let why = format!("{} has an effect", self.system.describe_message(message));
-        Violation::new(DEAD_MESSAGES, why)
-    }
-
-    /// Returns the sent messages that may still have an effect, or `None` if all of them may.
-    /// `halted` is the bit set of the halted nodes, which receive no messages.
-    fn live_messages(
-        &self,
-        state: &AnyCluster,
-        halted: u32,
-        outcome: &NodeOutcome<'_>,
-    ) -> Option<SentMessages> {
-        let is_live = |envelope: &&Shared<AnyEnvelope>| {
-            let node = match envelope.to {
-                id if halted & 1 << id.0 != 0 => return false,
-                // The sender's own state is the one after the step.
-                id if id == outcome.id => outcome.node,
-                id => state.node(id),
-            };
-            !self.settings.reductions.dead || !self.is_dead(envelope, node)
-        };
-        let all = || outcome.outputs.iter().filter_map(AnyOutput::envelope);
-        let are_all_alive = all().all(|envelope| is_live(&envelope));
-        (!are_all_alive).then(|| all().filter(is_live).cloned().collect())
+    /// Restarts the search without the shortcut `HarmlessPersists`. Shortcuts are turned off by
+    /// reads, and a read of the state machines turns off only this one.
+    fn turn_off_harmless_persists(&self) {
+        self.note_read(Parts::MACHINES);
     }
 
     /// Returns the effect of an action on the network.
@@ -229,49 +190,6 @@ impl AnyModel {
             network.send_all(core.sent(action));
         }
         delta
-    }
-
-    /// Returns whether the message is dead at this receiver, from the cache if possible.
-    pub(crate) fn is_dead(
-        &self,
-        envelope: &Shared<AnyEnvelope>,
-        receiver: &Shared<AnyNode>,
-    ) -> bool {
-        let ask = || {
-            let is_dead = self.ask_if_dead(envelope, receiver);
-            // Symmetry requires the same answer with the nodes renamed.
-            if let Some(symmetry) = &self.symmetry {
-                symmetry.compare_deadness(envelope, receiver, is_dead);
-            }
-            is_dead
-        };
-        let Some(cache) = &self.cache else {
-            return ask();
-        };
-
-        // A cached answer skips `ask`, and so skips the audit and the comparison for symmetry.
-        // Copies of the model that lack those two share this cache, for example to check a liveness
-        // property. An answer that they have cached must not be reused here, so the key tells them
-        // apart.
-        let cache_key = (
-            receiver.number(),
-            self.audit.is_some(),
-            self.symmetry.is_some(),
-        );
-        cache.dead_messages.get(cache_key, envelope.number(), ask)
-    }
-
-    /// Asks the system whether the message is dead, and reports a drop to the audit.
-    pub(crate) fn ask_if_dead(
-        &self,
-        envelope: &Shared<AnyEnvelope>,
-        receiver: &Shared<AnyNode>,
-    ) -> bool {
-        let is_dead = self.system.is_dead(envelope, receiver);
-        if is_dead && let Some(audit) = &self.audit {
-            audit.note_drop(envelope, receiver);
-        }
-        is_dead
     }
 
     /// Records a violation, unless the step already has one. Only the first violation is reported.

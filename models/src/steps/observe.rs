@@ -2,9 +2,18 @@
 //! violation that they show. The *ghost* is extra state that only properties use, to remember facts
 //! about the past.
 //!
-//! Both updates depend only on the old value and on the node's *reaction*: its new state and its
-//! outputs. The search's cache gives each distinct value and each reaction a `number`, and stores
-//! the updates by these numbers.
+//! Both updates follow from the node's *reaction* to the action: its new state and its outputs,
+//! such as responses to clients. Unless the node panics, there are three cases:
+//!
+//! | the action | `reaction` | `outcome()` |
+//! |---|---|---|
+//! | reaches no node, like the loss of a message | none | none |
+//! | is a *no-op*: the node is unchanged, and has no outputs | one that all no-ops share | none |
+//! | has an effect on its node | its own | the node's id, new state and outputs |
+//!
+//! The updates are cached by the `number` of the old value and that of the reaction. A reaction
+//! with an effect is numbered for one earlier state of one node, and one input, such as a message
+//! or a crash. So its number implies all of these.
 
 use crate::erased::dyn_system::{AnyOutput, ClientEvents, FirstViolation};
 use crate::erased::opaque::AnyValue;
@@ -36,7 +45,7 @@ impl AnyModel {
     /// Returns the ghost after the action. `None` means that it is unchanged, and has found no
     /// violation.
     fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyValue>> {
-        // `outcome` is the content of the reaction.
+        // Without an outcome, the ghost is unchanged. So no-ops never reach the cache below.
         let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
         let compute = || {
             let is_crash = matches!(action.step, ModelStep::Crash { .. });
@@ -87,8 +96,8 @@ impl AnyModel {
                 broken: box_violation(broken),
             }
         };
-        // The cache key identifies the node and the event by their reaction. All no-ops share one
-        // reaction, so they cannot be cached.
+        // A no-op can change the history, as when a node ignores a request. But its shared reaction
+        // does not imply the node or the input, so it cannot be cached.
         let reaction = action.reaction.as_ref().filter(|_| !action.is_no_op());
         Some(match (&self.cache, reaction) {
             (Some(cache), Some(reaction)) => {
@@ -109,6 +118,7 @@ impl AnyModel {
 }
 
 /// Returns the events that clients see in a step with these outputs, or `None` if there are none.
+/// With `answer_lost`, the responses among the outputs do not reach their clients.
 #[inline]
 pub(crate) fn client_events<'a>(
     state: &AnyCluster,
@@ -132,7 +142,8 @@ pub(crate) fn client_events<'a>(
         request,
         outputs,
         answer_lost,
-        // Only simulations put off the check of a long history.
+        // A search checks the history after every step. A simulation sets this flag, and checks a
+        // long history only at its end.
         defers_long_history: false,
     })
 }

@@ -19,7 +19,8 @@ use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
 /// The maximum number of requests for one operation. The id of a request is its operation times
-/// this number, plus its attempt (`erased/typed/react.rs`), so a further attempt would collide.
+/// this number, plus its attempt (`erased/typed/react/request_ids.rs`), so a further attempt would
+/// collide.
 pub(crate) const ATTEMPTS_MAX: u8 = 64;
 
 /// The cost of running a handler, in states. It takes about as long as visiting this many states

@@ -20,7 +20,8 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashSet;
 
-use super::{RecoveryCheck, is_request, state_hash};
+use super::paths::is_request;
+use super::{RecoveryCheck, state_hash};
 use crate::definition::bounds::Limit;
 use crate::results::coverage::ActionKind;
 use crate::state::cluster::AnyCluster;

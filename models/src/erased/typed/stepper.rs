@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tribunal_machine::NodeId;
 
 use super::TypedSystem;
-use super::observe::{GhostObserver, SeenStep};
+use super::ghost::{GhostObserver, SeenStep};
 use crate::definition::system::{Draft, ModelSystem};
 use crate::erased::dyn_system::{AnyInput, DynStepper, FirstViolation, StepEffects};
 use crate::erased::opaque::AnyValue;
@@ -77,9 +77,9 @@ impl<S: ModelSystem> TypedStepper<S> {
         // The node may need its old state machine too, to undo a call or to check a property of the
         // step. Lending it the copy saves a second clone.
         let old_machine = copy.machine.as_ref().filter(|_| may_change);
-        let at = (id, &mut *node, old_machine);
+        let at = (id, &mut *node);
         self.system
-            .react_in_place(at, input, settings, &mut self.effects);
+            .react_in_place(at, old_machine, input, settings, &mut self.effects);
         if may_change {
             copy.is_current = copy.machine.as_ref() == Some(node.machine());
         }
@@ -132,7 +132,7 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         };
         let step = SeenStep {
             id,
-            before: (self.was_shown && !self.is_crash).then_some(before),
+            shown_before: (self.was_shown && !self.is_crash).then_some(before),
             after,
             is_crash: self.is_crash,
             wrote: effects.wrote,

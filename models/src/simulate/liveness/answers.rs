@@ -1,10 +1,15 @@
 //! Checks that each healed node answers every request, even if only with a refusal.
 //!
-//! After its faults, a simulation heals a *core* of the nodes, and runs a series of tests, its
-//! *stages*. A stage that runs out of time has found a *stall*. This file has two stages:
+//! After its faults, a simulation heals a *core* of the nodes, or all nodes if the system promises
+//! no progress. Then it runs a series of tests, its *stages*. A stage that runs out of time has
+//! found a *stall*. The first stages let the cluster serve a request and finish its work, after
+//! which it is *settled*. Each later stage runs on its own copy of the cluster, either from the
+//! heal or settled. Two of those are here:
 //!
-//! - `await_owed_answers` waits for the responses to requests from the time of faults.
-//! - `ask_each_node` sends each node a new request.
+//! 1. `await_owed_answers` goes back to the heal, and waits for the responses to requests from the
+//!    time of faults. It only lets time pass, so a plain event loop is enough.
+//! 2. `ask_each_node` sends each node a new request. For that it needs a `CalmCluster`, a copy
+//!    without faults that takes any number of requests.
 //!
 //! A later request often unblocks an earlier one, for example by setting a timer. That would hide
 //! the bug, so clients send nothing new while they wait.
@@ -30,13 +35,12 @@ pub(super) const ALL_ANSWER: (&str, &str) = (
 impl LivenessPhase<'_> {
     /// Returns whether `await_owed_answers` must run.
     ///
-    /// `at_heal` is the cluster when the faults end. `settled` is the same cluster after earlier
-    /// stages, in which it has served a further request. A response that was owed at the heal is
-    /// then either:
+    /// The settled cluster shows what became of each response that was owed at the heal:
     ///
-    /// - still owed, so the stage runs;
-    /// - sent, but perhaps only because of that further request. The stage would show that. To save
-    ///   time, it runs only in the simulations that are `is_thorough`.
+    /// - If the response is still owed, the stage runs.
+    /// - If it was sent, the cause may be the further request that the settled cluster has served.
+    ///   The stage would show that. To save time, it then runs only if the simulation
+    ///   `is_thorough`.
     pub(super) fn must_await_answers(&self, at_heal: &SimCluster, settled: &SimCluster) -> bool {
         // While a counterexample is shortened, only its property matters.
         if self.shortened_property.is_some_and(|it| it != IS_ANSWERED) {
@@ -54,11 +58,21 @@ impl LivenessPhase<'_> {
         core.iter().any(owes) && at_heal.model.system.must_answer(&at_heal.state, &core)
     }
 
-    /// Runs the cluster without new requests until the healed nodes have answered the old ones.
+    /// Runs the cluster without new requests until the healed nodes have answered the old requests.
+    ///
+    /// Returns the event loop with the stall, if any. Returns `None` if the simulation was stopped
+    /// from outside.
     pub(super) fn await_owed_answers(&self, world: SimCluster) -> Option<LivenessResult> {
         let core = core_or_all(&world, self.core);
-        let mut event_loop = self.begin(world, RngStream::Calm, ClientLoad::Awaiting(core.clone()));
-        event_loop.run_to_end(self.stopped).then_some(())?;
+        let load = ClientLoad::Awaiting(core.clone());
+        // `Calm` names the random numbers that the later stages share.
+        let mut event_loop = self.begin(world, RngStream::Calm, load);
+        let is_stopped = !event_loop.run_to_end(self.stopped);
+        if is_stopped {
+            return None;
+        }
+        // A step has violated a safety property. That is no stall, and the caller finds it in the
+        // loop.
         if event_loop.world.broken.is_some() {
             return Some((event_loop, None));
         }
@@ -101,8 +115,10 @@ pub(super) fn overdue_answer(
     (operation, node): (usize, NodeId),
     received: &str,
 ) -> Option<Stall> {
-    // The system decides from the history whether a client may wait. A request that was sent
-    // outside the history is missing there, so mark it as owed in a copy.
+    // Some clients may wait forever, such as one that asks for a lock that another client holds.
+    // The system decides that by the operations that the history shows as owed. But `ask_each_node`
+    // sends its requests outside the history. So show the system a copy in which this operation is
+    // owed.
     let mut state = event_loop.world.state.clone();
     let (history, _) = state.history.make_mut().parts_mut();
     history.operations[operation].mark_owed_by(node);

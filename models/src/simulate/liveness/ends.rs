@@ -10,9 +10,10 @@ use tribunal_machine::NodeId;
 
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::AnyProperty;
-use crate::simulate::clients::{ClientLoad, SettlingAim};
+use crate::simulate::clients::ClientLoad;
 use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::RngStream;
+use crate::simulate::settling::SettlingAim;
 use crate::simulate::world::SimCluster;
 
 use super::stall::{Stall, silence_hint, time_limit};

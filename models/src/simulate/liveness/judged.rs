@@ -9,12 +9,8 @@
 //! The first reason is the system's, its *exemption*. The second is the simulator's own. `TALLIES`
 //! has one entry for each such line. The code says *judged* for "checked".
 //!
-//! The numbers travel in `Counts::goals`, a map from a name to a description (`about`) and a number
-//! of seeds (`runs`). That map is used twice:
-//!
-//! 1. A seed that checks a property *reaches* that property's goal, which adds 1 to its number.
-//! 2. After all seeds, `add_tallies` adds an entry for each line, under the name of the line. Its
-//!    `about` is the exemption. `judged_seeds` reads these entries back for the report.
+//! A seed that checks a property *reaches* a goal for it, and `Counts::goals` adds up the seeds of
+//! each goal. After all seeds, `add_tallies` turns those numbers into lines.
 
 use crate::definition::system::{
     Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
@@ -47,7 +43,8 @@ impl JudgedSeeds {
 /// A line of the report: a progress property or a case of it, and how to count the seeds that
 /// checked it.
 struct Tally {
-    name: &'static str,
+    /// The words that begin the line.
+    label: &'static str,
     property: &'static str,
     /// The name of the goal that a seed reaches if it checks this property. Without a goal, the
     /// count is [`Counts::healed`]: the seeds whose healed nodes completed an operation.
@@ -69,53 +66,61 @@ pub(in crate::simulate) const UNJUDGED_HISTORY: (&str, &str) = (
 
 /// The lines of the report. Each goal is a pair of its name (`.0`) and its description.
 const TALLIES: [Tally; 7] = [
+    // The healed nodes complete an operation.
     Tally {
-        name: PROGRESS,
+        label: PROGRESS,
         property: PROGRESS,
         goal: None,
         simulators_reason: "where clients had no operation left",
         default_exemption: "where the system promises no progress",
     },
+    // A case of the same property: they do so while other nodes stay down.
     Tally {
-        name: "A Healed Core Makes Progress, with nodes down",
+        label: "A Healed Core Makes Progress, with nodes down",
         property: PROGRESS,
         goal: Some(progress::WITH_NODES_DOWN.0),
         simulators_reason: "where a seed heals all nodes",
         default_exemption: "where the system needs more nodes",
     },
+    // A connected majority takes writes while the other nodes run and keep some of their links.
     Tally {
-        name: TAKES_WRITES,
+        label: TAKES_WRITES,
         property: TAKES_WRITES,
         goal: Some(partial::PARTITIONED.0),
-        // A seed *borrows* settings if it takes their values from the system's searches, and the
-        // system's promise may not hold for those. All seeds with an even number of nodes are
-        // checked, because only there can half of the nodes block the others.
+        // Two nodes have no minority to cut off. A seed *borrows* settings if it takes their values
+        // from the system's searches, and the system's promise may not hold for those. Of the
+        // remaining seeds, all with an even number of nodes are checked, and a quarter of the
+        // others.
         simulators_reason: "with two nodes or borrowed settings, nor in most seeds of odd size",
         default_exemption: "where the system does not promise it",
     },
+    // The healed nodes finish all *open* work, such as bringing a replica up to date.
     Tally {
-        name: LEFT_BEHIND,
+        label: LEFT_BEHIND,
         property: LEFT_BEHIND,
         goal: Some(progress::SETTLES.0),
         simulators_reason: "where nothing was open",
         default_exemption: "where the system names nothing to finish",
     },
+    // Each healed node responds to a new request.
     Tally {
-        name: "Whoever Asks Is Answered, for new requests",
+        label: "Whoever Asks Is Answered, for new requests",
         property: IS_ANSWERED,
         goal: Some(answers::ALL_ANSWER.0),
         simulators_reason: NOT_THOROUGH,
         default_exemption: "where the system may keep a client waiting",
     },
+    // Without faults, a leader keeps its office.
     Tally {
-        name: LEADER_STAYS,
+        label: LEADER_STAYS,
         property: LEADER_STAYS,
         goal: Some(leaders::WATCHED.0),
         simulators_reason: NOT_THOROUGH,
         default_exemption: "without a leader that must stay",
     },
+    // A node's state does not grow with finished operations.
     Tally {
-        name: STATE_IS_BOUNDED,
+        label: STATE_IS_BOUNDED,
         property: STATE_IS_BOUNDED,
         goal: Some(leaks::MEASURED.0),
         simulators_reason: NOT_THOROUGH,
@@ -140,19 +145,26 @@ pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool 
         return !counts.goals.contains_key(lone_node::LEFT_ALONE.0);
     }
 
+    // If a property has several tallies, the first is for the whole property, and the others for
+    // cases.
     let tally = TALLIES.iter().find(|tally| tally.property == property);
     tally.is_some_and(|tally| tally.judged(counts) == 0)
 }
 
-/// Stores each tally, with the system's exemption, among the goals. The report is a public struct,
-/// so a new field would break its users.
+/// Stores the result of each tally until `judged_seeds` words it.
+///
+/// `Counts` is a public struct, so a new field would break its users. Each result is therefore
+/// stored like a goal, under its label, and with the exemption in place of a goal's description.
 pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
     // The other properties are about requests, so they need clients.
     let applies = |it: &&Tally| spec.clients != Clients::None || it.property == LEFT_BEHIND;
     for tally in TALLIES.iter().filter(applies) {
-        let about = (spec.exemption)(tally.property).unwrap_or(tally.default_exemption);
-        let runs = tally.judged(counts);
-        counts.goals.insert(tally.name, GoalCount { about, runs });
+        let exemption = (spec.exemption)(tally.property).unwrap_or(tally.default_exemption);
+        let stored = GoalCount {
+            about: exemption,
+            runs: tally.judged(counts),
+        };
+        counts.goals.insert(tally.label, stored);
     }
 }
 
@@ -160,15 +172,16 @@ pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
 pub(in crate::simulate) fn judged_seeds(counts: &Counts, seeds: u64) -> Vec<JudgedSeeds> {
     let mut all = Vec::new();
     for tally in &TALLIES {
-        let Some(&GoalCount { about, runs }) = counts.goals.get(tally.name) else {
+        let Some(stored) = counts.goals.get(tally.label) else {
             continue;
         };
-        let were_some_skipped = runs != seeds;
+        let (systems_reason, judged) = (stored.about, stored.runs);
+        let were_some_skipped = judged != seeds;
         let exemption =
-            were_some_skipped.then(|| format!("{about}; not {}", tally.simulators_reason));
+            were_some_skipped.then(|| format!("{systems_reason}; not {}", tally.simulators_reason));
         all.push(JudgedSeeds {
-            name: tally.name,
-            judged: runs,
+            name: tally.label,
+            judged,
             seeds,
             exemption,
         });

@@ -14,9 +14,10 @@ use tribunal_machine::NodeId;
 
 use crate::definition::system::{LEFT_BEHIND, Violation};
 use crate::results::coverage::ActionKind;
-use crate::simulate::clients::{ClientLoad, SettlingAim};
+use crate::simulate::clients::ClientLoad;
 use crate::simulate::event_loop::EventLoop;
 use crate::simulate::rng::RngStream;
+use crate::simulate::settling::SettlingAim;
 use crate::simulate::world::SimCluster;
 
 use super::stall::{Stall, names_of, silence_hint, time_limit};
