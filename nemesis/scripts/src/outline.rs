@@ -13,28 +13,26 @@
 //! | 4 | `heal old` | ends the partition at 4 ms, so the contract must allow it together with the kill |
 //!
 //! The nodes behind a name such as `old` are known only in a real round. Here names get different
-//! nodes where they can, which is the worst case for a contract. A *role* is a word such as
-//! `follower` that a step uses without naming it first.
+//! nodes where they can, which is the worst case for a contract. A node is *away* if it is down,
+//! paused or cut off.
 //!
-//! A node is *away* if it is down, paused or cut off. A *held* fault has no `--for`, and lasts
-//! until a later step heals it. A *timed* fault starts in the background, at its `--at`.
+//! This file takes the steps, and binds their names. The module `faults` takes the steps that begin
+//! and end faults, and `waits` the steps `await`.
 
-use std::time::Duration;
+mod faults;
+mod waits;
 
-use tribunal_nemesis::schedule::{NodePair, ScheduledFault};
-use tribunal_nemesis::{FaultKind, Node, node_name};
+use tribunal_nemesis::schedule::ScheduledFault;
+use tribunal_nemesis::{Node, node_name};
 
-use crate::absence::Topology;
+#[cfg(test)]
+pub(crate) use self::faults::planned_cuts;
 use crate::command_step::CommandStep;
 use crate::fault_step::FaultStep;
-use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
+use crate::heal::{FaultFilter, HeldPart};
 use crate::names::{Naming, NodeChoice, RoundNames};
 use crate::start_step::StartStep;
-use crate::wait::{Condition, Wait};
 use crate::{Script, Step};
-
-/// The duration of every step in the dry run. Only the order matters.
-const STEP_TIME: Duration = Duration::from_millis(1);
 
 /// The offset at which choices such as `any` begin among their candidates. Real rounds vary it to
 /// hit different nodes, but the dry run needs no variety.
@@ -75,7 +73,7 @@ pub struct WrongStep {
 struct DryRun<'a> {
     steps: &'a [Step],
     node_count: Node,
-    /// True if every fault has `--at`. Their real times then show how they overlap, and are kept.
+    /// True if every fault has `--at`.
     has_only_timed_faults: bool,
     /// False between the steps `load off` and `load on`, which pause the clients.
     is_load_on: bool,
@@ -84,7 +82,8 @@ struct DryRun<'a> {
     /// The node that is assumed to lead. Any fault, heal, start or command may change the leader,
     /// and clears this.
     leader: Option<Node>,
-    /// The held faults that are not healed yet. Each has its `index` in `outline.faults`.
+    /// The faults without `--for` that no step has healed yet. Each has its `index` in
+    /// `outline.faults`.
     held: Vec<HeldPart<'a>>,
     /// The nodes that the script lists as `down`, and that no `start` step has started yet.
     unstarted: Vec<Node>,
@@ -126,7 +125,8 @@ impl Outline {
 }
 
 impl<'a> DryRun<'a> {
-    /// Takes a step, with the roles that it mentions bound only for that step.
+    /// Takes a step. A *role* in it, such as `follower` in `kill follower`, acts as a name that is
+    /// bound just before the step, and unbound after it.
     fn take_with_roles(&mut self, position: usize) -> Result<(), String> {
         let roles = self.names.implied_by(&self.steps[position]);
         roles
@@ -182,87 +182,54 @@ impl<'a> DryRun<'a> {
 
     /// Takes a step such as `old = leader`: chooses nodes, and binds the name to them.
     fn bind_name(&mut self, position: usize, naming: &Naming) -> Result<(), String> {
-        let nodes = self.names.candidates(naming, &self.away())?;
+        let candidates = self.names.candidates(naming, &self.away())?;
 
         let mut leader = None;
         if naming.choice.needs_leader() {
-            // Keep the assumed leader, so that `leader` and a later `follower` differ. But if the
-            // step asks for the leader and its candidates lack that node, assume that one of them
-            // leads.
-            let chooses_leader = naming.choice == NodeChoice::Leader;
-            let assumed = self
-                .leader
-                .filter(|it| !chooses_leader || nodes.contains(it));
-            leader = assumed.or_else(|| self.names.pick(nodes.clone(), 1, FIRST_TURN).pop());
-            self.leader = leader;
+            leader = self.assume_leader(naming, &candidates);
             // Any candidate identifies the service that must report its leader.
-            self.outline.leaders.push((position, nodes[0]));
+            self.outline.leaders.push((position, candidates[0]));
             // `leader or any` takes any node if none leads, so it does not wait for a leader.
             if !naming.or_any {
                 self.note_needed_wait();
             }
         }
 
-        // `follower or any` with a single candidate takes that node. `choose` would find none if
-        // that node is assumed to lead, but in a real round it may not lead at all.
-        let is_follower_or_any = naming.or_any && naming.choice == NodeChoice::Follower;
-        let nodes = if is_follower_or_any && nodes.len() == 1 {
-            nodes
-        } else {
-            self.names.choose(naming.choice, nodes, leader, FIRST_TURN)
-        };
+        let nodes = self.choose_nodes(naming, candidates, leader);
         if nodes.is_empty() {
             return Err("no follower is left; heal some nodes, or add --nodes".to_owned());
         }
         self.names.bind(&naming.name, nodes)
     }
 
-    /// Checks that a step's fault can begin, and adds it to the outline.
-    fn start_fault(&mut self, position: usize, step: &'a FaultStep) -> Result<(), String> {
-        let mut fault = self.names.fault(step)?;
-        let is_timed = step.at.is_some();
-        // A fault that needs its nodes to itself, such as a kill, needs them running. A partition
-        // does not.
-        if fault.fault.claims_nodes() && !is_timed {
-            self.require_started(&planned_nodes(&fault, self.node_count))?;
+    /// Returns the node that is assumed to lead, for a name that depends on the leader.
+    fn assume_leader(&mut self, naming: &Naming, candidates: &[Node]) -> Option<Node> {
+        // A step such as `leader except n1` waits until one of its candidates leads.
+        if naming.choice == NodeChoice::Leader {
+            self.leader.take_if(|leader| !candidates.contains(leader));
         }
-        // A `--quiet` fault begins with a last write by the clients.
-        if fault.quiet {
-            self.require_load()?;
+        // Keep an earlier assumption, so that `leader` and a later `follower` differ.
+        if self.leader.is_none() {
+            self.leader = self.names.pick(candidates.to_vec(), 1, FIRST_TURN).pop();
         }
+        self.leader
+    }
 
-        // A fault would wait in vain for a held fault that is in its way, because the heal comes
-        // only in a later step. A timed fault waits in the background, so that step can still come.
-        let is_in_the_way =
-            |(_, held): &&(usize, ScheduledFault)| must_wait_for(&fault, held, self.node_count);
-        if !is_timed && let Some((earlier, other)) = self.held_faults().find(is_in_the_way) {
-            let (kind, number) = (other.fault, earlier + 1);
-            return Err(format!(
-                "the {kind} of step {number} is in the way; heal it first"
-            ));
+    /// Returns the candidates that the name gets.
+    fn choose_nodes(
+        &mut self,
+        naming: &Naming,
+        candidates: Vec<Node>,
+        leader: Option<Node>,
+    ) -> Vec<Node> {
+        // `follower or any` takes any node while none leads. So a single candidate is enough, even
+        // if the dry run has assumed that it leads.
+        let is_follower_or_any = naming.or_any && naming.choice == NodeChoice::Follower;
+        if is_follower_or_any && candidates.len() == 1 {
+            return candidates;
         }
-
-        // Replace the times by the order of the steps. A held or timed fault lasts until it is
-        // healed, or to the end.
-        if !self.has_only_timed_faults {
-            fault.at = STEP_TIME * position as u32;
-            fault.lasts = STEP_TIME;
-            if step.is_held() || is_timed {
-                fault.lasts *= self.steps.len() as u32;
-            }
-        }
-        // If later steps heal the nodes separately, the fault becomes one part for each node.
-        for part in split_for_heals(fault, self.steps, position, self.node_count) {
-            if step.is_held() {
-                self.held.push(HeldPart {
-                    index: self.outline.faults.len(),
-                    step,
-                    nodes: planned_nodes(&part, self.node_count),
-                });
-            }
-            self.outline.faults.push((position, part));
-        }
-        Ok(())
+        self.names
+            .choose(naming.choice, candidates, leader, FIRST_TURN)
     }
 
     fn require_started(&self, nodes: &[Node]) -> Result<(), String> {
@@ -275,118 +242,11 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    /// Heals the held faults with these indices in `outline.faults`, at the step at `position`.
-    fn end_faults(&mut self, position: usize, indices: &[usize]) {
-        for held in self.held.extract_if(.., |it| indices.contains(&it.index)) {
-            let (_, fault) = &mut self.outline.faults[held.index];
-            fault.lasts = STEP_TIME * position as u32 - fault.at;
-        }
-    }
-
     fn add_command(&mut self, position: usize, step: &CommandStep) -> Result<(), String> {
         for node in self.names.nodes(&step.nodes)? {
             let command = self.names.command_at(node, step)?;
             self.outline.commands.push((position, (node, command)));
         }
-        Ok(())
-    }
-
-    /// Takes a `start` step. Each of its nodes is down under a held fault, which the step ends, or
-    /// has never run.
-    fn start_nodes(&mut self, position: usize, step: &StartStep) -> Result<(), String> {
-        for (node, fault) in step.find_nodes(&self.held, &self.unstarted, &self.names)? {
-            let mut start = self.names.start_of(node, step)?;
-            // A node that has never run has no disk to lose.
-            start.is_empty &= fault.is_some();
-            self.outline.starts.push((position, (node, start)));
-
-            self.end_faults(position, fault.as_slice());
-            self.unstarted.retain(|it| *it != node);
-        }
-        Ok(())
-    }
-
-    /// Records what the nodes of a wait, such as `old` in `await 3 requests at old`, must provide:
-    /// logs, a leader's report, or clients.
-    fn add_awaited_nodes(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
-        let (needs, nodes) = match (wait.condition, wait.at.as_deref()) {
-            (Condition::Log(_), at) => (
-                &mut self.outline.logs,
-                self.names.nodes(at.unwrap_or("all"))?,
-            ),
-            (Condition::Leader, at) => {
-                let nodes = self
-                    .names
-                    .candidates(&Naming::leader_among(at), &self.away())?;
-                (&mut self.outline.leaders, nodes)
-            }
-            (_, None) => return Ok(()),
-            // These conditions need no clients at the nodes, so only check the names.
-            (Condition::WriteTraffic | Condition::Send | Condition::CatchUp, Some(at)) => {
-                return self.names.nodes(at).map(drop);
-            }
-            (Condition::Writes(_), Some(at)) => {
-                (&mut self.outline.asked_nodes, self.names.nodes(at)?)
-            }
-            (_, Some(at)) => (
-                &mut self.outline.asked_nodes,
-                vec![self.names.one_node(at)?],
-            ),
-        };
-        needs.extend(nodes.into_iter().map(|node| (position, node)));
-        Ok(())
-    }
-
-    fn check_wait(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
-        if wait.condition.needs_load() {
-            self.require_load()?;
-        }
-        self.add_awaited_nodes(position, wait)?;
-        if !wait.is_optional {
-            self.note_needed_wait();
-        }
-
-        if wait.condition == Condition::Failover
-            && !self.steps[..position].iter().any(Step::is_action)
-        {
-            return Err(
-                "no earlier step can cause a failover; put `kill leader` before it".to_owned(),
-            );
-        }
-        if wait.condition == Condition::Effect {
-            self.check_await_effect(position, wait)?;
-        }
-        if wait.condition == Condition::Survivors {
-            self.check_await_survivors(position)?;
-        }
-        Ok(())
-    }
-
-    /// Checks a step `await effect`, which waits until the latest fault has had an effect.
-    fn check_await_effect(&self, position: usize, wait: &Wait) -> Result<(), String> {
-        self.require_earlier_fault(position, &FaultFilter::default())?;
-        let (_, mut latest) = self.outline.faults[self.outline.faults.len() - 1].clone();
-        // `--escalate` starts the fault again with another strength, which must be valid too.
-        latest.strength = wait.escalate.or(latest.strength);
-        latest.checked(self.node_count.into())?;
-        Ok(())
-    }
-
-    /// Checks a step `await survivors`, and records its fault. The step tests the contract's
-    /// promise for one fault. So no other fault may interfere, and all nodes must have been
-    /// started.
-    fn check_await_survivors(&mut self, position: usize) -> Result<(), String> {
-        let has_timed = self.steps[..position].iter().any(Step::is_timed);
-        // This fails unless the list is empty.
-        self.require_started(&self.unstarted)?;
-        let ([HeldPart { index, step, .. }], false) = (&self.held[..], has_timed) else {
-            return Err("expected exactly one fault in place, and none with --at".to_owned());
-        };
-        if step.may_be_skipped() {
-            return Err(MAY_BE_SKIPPED.to_owned());
-        }
-        let (_, fault) = self.outline.faults[*index].clone();
-        self.outline.survived.push((position, fault));
         Ok(())
     }
 
@@ -408,53 +268,6 @@ impl<'a> DryRun<'a> {
     fn note_needed_wait(&mut self) {
         self.outline.most_away_in_a_wait = self.outline.most_away_in_a_wait.max(self.away().len());
     }
-
-    /// Returns the nodes that are not started yet, or that the held faults keep away.
-    fn away(&self) -> Vec<Node> {
-        let mut topology = Topology::default();
-        topology.down.extend(&self.unstarted);
-        for held in &self.held {
-            let (_, fault) = &self.outline.faults[held.index];
-            topology.add(fault, &held.nodes, planned_cuts(fault, self.node_count));
-        }
-        topology.away(self.node_count)
-    }
-
-    fn held_faults(&self) -> impl Iterator<Item = &(usize, ScheduledFault)> {
-        self.held.iter().map(|it| &self.outline.faults[it.index])
-    }
-}
-
-/// Returns whether `fault` cannot begin until `held` is healed.
-fn must_wait_for(fault: &ScheduledFault, held: &ScheduledFault, node_count: Node) -> bool {
-    // A node with slow links or a wrong clock can still be killed, paused or cut off.
-    let is_held_mild = held.fault.treats_traffic() || held.fault == FaultKind::Clock;
-    if is_held_mild && fault.fault.info().takes_nodes_away {
-        return false;
-    }
-
-    // Only one upgrade may be in place at a time, even on different nodes.
-    let are_upgrades = [fault.fault, held.fault] == [FaultKind::Upgrade; 2];
-    are_upgrades || fault.conflicts_with(held, node_count)
-}
-
-/// Returns the links that a partition will cut: those that it lists, or those between its targets
-/// and all other nodes. The shapes `bridge` and `majorities-ring` have no two sides. They cut no
-/// node off, so their links are left out.
-pub(crate) fn planned_cuts(fault: &ScheduledFault, node_count: Node) -> Vec<(Node, Node)> {
-    let mut cuts = Vec::from_iter(
-        fault
-            .links
-            .iter()
-            .map(|NodePair(one, other)| (*one, *other)),
-    );
-    if fault.shape.is_some_and(|it| it.has_sides()) {
-        let side = planned_nodes(fault, node_count);
-        for other in (1..=node_count).filter(|it| !side.contains(it)) {
-            cuts.extend(side.iter().map(|own| (*own, other)));
-        }
-    }
-    cuts
 }
 
 #[cfg(test)]

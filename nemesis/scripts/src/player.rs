@@ -16,15 +16,21 @@
 //! | module | holds |
 //! |---|---|
 //! | `faults` | starts and heals faults, and tracks the nodes that are away |
-//! | `waits` | `await` |
+//! | `naming` | chooses the nodes for a name or a role |
+//! | `waits`, `leaders`, `effects` | `await` |
 //! | `operator` | `run`, `expect`, `maintenance` and `start` |
+//! | `ending` | cleans up after the steps, and decides whether the round counts |
 //! | `stage` | the interface to a cluster that these modules need |
 //!
 //! This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only
 //! write scripts. The player sees the cluster through the trait `Stage`, so its tests need no
 //! processes.
 
+mod effects;
+mod ending;
 mod faults;
+mod leaders;
+mod naming;
 mod operator;
 mod stage;
 #[cfg(test)]
@@ -37,10 +43,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tribunal_nemesis::Node;
 
 use self::faults::StartedFault;
+use self::leaders::KnownLeaders;
 use self::operator::BackgroundCommand;
 pub use self::stage::{CommandEnd, CommandOutcome, Miss, Operator, Stage, UnmetExpectation};
 use crate::heal::{FaultFilter, HeldPart};
-use crate::names::{Naming, NodeChoice, RoundNames};
+use crate::names::RoundNames;
 use crate::wait::Condition;
 use crate::{Script, Step};
 
@@ -78,11 +85,7 @@ struct Round<'a, S: Stage> {
     background: Vec<BackgroundCommand>,
     /// The nodes that the script lists as `down`, and that no `start` step has started yet.
     unstarted: Vec<Node>,
-    /// The value of `leader` before the latest fault or command. `await failover` needs it to
-    /// recognise that another node leads.
-    former_leader: Option<Node>,
-    /// The last leader that a step has found so far.
-    leader: Option<Node>,
+    leaders: KnownLeaders,
     /// A guard that holds the clients back, from `load off` until it is dropped.
     load_pause: Option<S::LoadPause>,
     /// A failed `expect`. It is a violation only if all earlier steps turn out to have done what
@@ -90,15 +93,7 @@ struct Round<'a, S: Stage> {
     unmet: Option<UnmetExpectation>,
 }
 
-/// Plays one round. The result is the first of these that applies:
-///
-/// 1. An `expect` saw a wrong output, and everything else went as written. That is a violation,
-///    which the stage records. The round has done its job, so the result is `Ok`.
-/// 2. The run's time ended the round: `Miss::NoTime`.
-/// 3. A fault had no effect. This comes before other misses, because it explains why a later wait
-///    was not met.
-/// 4. A step missed, or a background command failed.
-/// 5. `Ok`: the round counts.
+/// Plays one round. Returns `Ok` if the round counts, or if it has found a violation.
 pub async fn play(
     script: &Script,
     order: &NodeOrder,
@@ -113,43 +108,13 @@ pub async fn play(
         skipped: Vec::new(),
         background: Vec::new(),
         unstarted: script.down.clone(),
-        former_leader: None,
-        leader: None,
+        leaders: KnownLeaders::default(),
         load_pause: None,
         unmet: None,
     };
 
     let steps_result = round.take_steps().await;
-    let mut background_result = Ok(());
-    // After a failed `expect`, check the background commands before the heal can affect them.
-    if round.unmet.is_some() {
-        background_result = round.end_background().await;
-    }
-    let went_as_written = steps_result.is_ok() && round.unmet.is_none();
-    round.stage.note_end_of_steps(went_as_written).await;
-
-    // However the steps ended, resume the load and heal every fault.
-    round.load_pause = None;
-
-    let heal_result = round.heal_all().await;
-    // If the background commands were ended above, none is left, and this call does nothing.
-    background_result = background_result.and(round.end_background().await);
-    let result = steps_result.and(background_result);
-
-    // Case 1. `require_effects` fails if a fault has had no effect.
-    if let Some(unmet) = round.unmet.take()
-        && result.is_ok()
-        && round.require_effects().is_ok()
-    {
-        round.stage.operator().note_unmet(unmet);
-        return Ok(());
-    }
-
-    // Cases 2 to 5.
-    match result.and(heal_result) {
-        Err(missed) if missed.miss == Miss::NoTime => Err(missed),
-        result => round.require_effects().and(result),
-    }
+    round.end(steps_result).await
 }
 
 /// Waits until one of these nodes reports that it leads.
@@ -179,8 +144,11 @@ fn miss_may_be_violation(step: &Step) -> bool {
     let Step::Await(wait) = step else {
         return false;
     };
-    (wait.condition == Condition::Survivors || wait.condition.is_takeover())
-        && wait.within.is_none()
+    let tests_promise = matches!(
+        wait.condition,
+        Condition::Survivors | Condition::Failover | Condition::Service
+    );
+    tests_promise && wait.within.is_none()
 }
 
 impl<'a, S: Stage> Round<'a, S> {
@@ -218,10 +186,11 @@ impl<'a, S: Stage> Round<'a, S> {
     /// meanwhile.
     async fn take_with_roles(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
         // An *action* is a fault, a heal, a start or a command. A node may log its reaction before
-        // the action's step is over. So start watching now for the lines that the following `await
-        // log` steps expect.
+        // the action's step is over. So start watching now for the lines that the `await log` steps
+        // after this group expect. A script may also begin with such steps, before any action.
         if position == 0 || group[0].is_action() {
-            self.watch_logs_from(position + group.len() - 1);
+            let last_of_group = position + group.len() - 1;
+            self.watch_logs_from(last_of_group);
         }
 
         let mut roles = Vec::new();
@@ -231,6 +200,8 @@ impl<'a, S: Stage> Round<'a, S> {
                 roles.push(role);
             }
         }
+        // A fault or a command may depose the leader. A later `await failover` must know which node
+        // that was, so this may have to ask the nodes.
         if matches!(group[0], Step::Fault(_) | Step::Command(_)) {
             self.note_former_leader(position).await;
         }
@@ -270,78 +241,6 @@ impl<'a, S: Stage> Round<'a, S> {
             Step::Hold(age) => sleep_until(self.latest(&FaultFilter::default()).began + *age).await,
         }
         Ok(())
-    }
-
-    /// Chooses nodes for a naming and binds them. Waits for candidates for as long as the system
-    /// may take to recover.
-    async fn name(&mut self, naming: &Naming) -> Result<(), Miss> {
-        let limit = self.stage.recovery_limit();
-        let deadline = Instant::now() + limit;
-
-        // Retry, because nodes come and go while faults run in the background, or after they exit
-        // by themselves.
-        let (mut nodes, leader) = loop {
-            match self.find_candidates(naming).await {
-                Ok(found) => break found,
-                Err(why) if Instant::now() >= deadline || self.stage.is_broken() => {
-                    return Err(Miss::Goal(why));
-                }
-                Err(_) => sleep(LEADER_POLL_INTERVAL).await,
-            }
-        };
-        self.leader = leader.or(self.leader);
-
-        nodes.sort_by_key(|node| self.order.nodes.iter().position(|it| it == node));
-        let choice = match leader {
-            // `leader or any` and `follower or any` take any node while none leads.
-            None if naming.or_any => NodeChoice::Any(1),
-            _ => naming.choice,
-        };
-        let nodes = self.names.choose(choice, nodes, leader, self.order.turn);
-        self.names.bind(&naming.name, nodes).map_err(Miss::Goal)
-    }
-
-    /// Returns the nodes among which a naming can choose now, and their leader if it needs one.
-    async fn find_candidates(&self, naming: &Naming) -> Result<(Vec<Node>, Option<Node>), String> {
-        let away = self.away();
-        let nodes = self.names.candidates(naming, &away)?;
-        if !naming.choice.needs_leader() {
-            return Ok((nodes, None));
-        }
-
-        match self.find_leader_for(naming, &nodes).await {
-            Ok(leader) => Ok((nodes, Some(leader))),
-            Err(_) if naming.or_any => Ok((nodes, None)),
-            Err(why) => Err(why.to_owned()),
-        }
-    }
-
-    /// Asks once for the leader, on which a choice among these `nodes` depends.
-    async fn find_leader_for(&self, naming: &Naming, nodes: &[Node]) -> Result<Node, &'static str> {
-        // `follower except old` must still find the leader if that is `old`.
-        let wants_followers = naming.choice != NodeChoice::Leader;
-        let asked = if wants_followers {
-            self.present_peers_of(nodes[0])
-        } else {
-            nodes.to_vec()
-        };
-        let leader = self
-            .stage
-            .leader_among(&asked)
-            .await
-            .ok_or("no node reported that it leads")?;
-        if wants_followers && nodes == [leader] {
-            return Err("no follower is left");
-        }
-        Ok(leader)
-    }
-
-    /// Returns the nodes of this node's service that are not away.
-    fn present_peers_of(&self, node: Node) -> Vec<Node> {
-        let away = self.away();
-        let mut peers = self.names.peers_of(node);
-        peers.retain(|it| !away.contains(it));
-        peers
     }
 
     /// Returns whether an `expect` has failed, or the run has found another problem. Further steps

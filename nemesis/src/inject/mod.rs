@@ -14,6 +14,7 @@
 //!
 //! | module | holds |
 //! |---|---|
+//! | `claims` | reserves the nodes |
 //! | `processes` | ends, pauses and restarts nodes |
 //! | `cluster` | requests to the cluster, and the status of its nodes |
 //! | `dependencies` | lets a node start only when the services that it needs are ready |
@@ -32,6 +33,7 @@ use crate::report::{FaultReport, Outcome};
 use crate::schedule::{FaultPlan, Targets, TriggerEvent};
 use crate::vocabulary::{DiskCall, Edge, Node, Shape, node_name, parse_node};
 
+mod claims;
 mod cluster;
 mod deadlines;
 mod dependencies;
@@ -63,7 +65,7 @@ pub(crate) struct Injection<'a> {
     /// The client requests that the fault has started, and that the nemesis awaits after the heal.
     /// Most read back the last write that was acknowledged before a crash, to check that it has
     /// survived. A power loss may also leave a blocked write here.
-    pub reads: Vec<tokio::task::JoinHandle<()>>,
+    pub pending_requests: Vec<tokio::task::JoinHandle<()>>,
 }
 
 impl<'a> Injection<'a> {
@@ -81,7 +83,7 @@ impl<'a> Injection<'a> {
             },
             heal_at: now,
             moment: None,
-            reads: Vec::new(),
+            pending_requests: Vec::new(),
         }
     }
 

@@ -2,24 +2,20 @@
 //! restarting. That is how a node can be killed again in the middle of its recovery.
 //!
 //! ```text
-//!   first fault    kill ── restart ── waits until the node is ready ──────────────────── healed
-//!   second fault                '── trigger point ── kill ── restart ── ready ── healed ──^
+//!   first fault    kill ── restart ── waits for the node ······················· ready ── healed
+//!   second fault                '── trigger point ── kill ── restart ── healed ──^
 //! ```
 //!
-//! A *claim* reserves a node for one fault, the *holder*. When a *newcomer* reaches its trigger
-//! point on that node, the first matching row decides:
+//! A *claim* reserves a node for one fault, the *holder*. A *newcomer*, one of the `TAKING_KINDS`,
+//! reaches its trigger point on that node. The first matching row decides:
 //!
-//! | holder | newcomer | result |
+//! | holder | further condition | result |
 //! |---|---|---|
-//! | none | any | `Granted` |
-//! | a kill, shutdown or power loss that is restarting the node | any | `Granted`: the holder is *interrupted* |
-//! | a disk error | a power loss | `Granted`: the holder loses its claim for good |
-//! | a fault that claimed the node at a trigger point of its own | any | `Forestalled` |
-//! | any other | any | `Blocked` |
-//!
-//! In the first two rows, the node's process must also be running, or the result is `Blocked`. In
-//! the third row, the claim moves only when the power loss begins, in `claim_if_running`
-//! (`inject/processes.rs`).
+//! | none | the node runs | `Granted` |
+//! | a kill, shutdown or power loss | its restarted node runs, and is not ready yet | `Granted`: the holder is *interrupted* |
+//! | a disk error | the newcomer is a power loss | `Granted`: the holder will lose its claim for good |
+//! | a fault that claimed the node at a trigger point of its own | it is not restarting the node | `Forestalled` |
+//! | any other case | | `Blocked` |
 //!
 //! The claim of an interrupted fault waits in `interrupted` until the newcomer is over. A third
 //! fault can interrupt the second, so that is a stack for each node. An interrupted fault's time
@@ -31,7 +27,7 @@ use super::{NemesisCore, NemesisState};
 use crate::vocabulary::{FaultKind, Node};
 
 /// The kinds of fault that can take a node over, because they act at once. The other kinds prepare
-/// for a while, or need a node that serves.
+/// for a while, or need a node that serves, so the caller does not try them.
 pub(super) const TAKING_KINDS: [FaultKind; 4] = [
     FaultKind::Kill,
     FaultKind::Terminate,
@@ -41,11 +37,11 @@ pub(super) const TAKING_KINDS: [FaultKind; 4] = [
 
 /// The longest time for which a `Blocked` takeover is retried.
 ///
-/// A holder gives way only until its node is ready, but keeps its claim until its whole heal is
-/// over. The retries wait out that last part of the heal.
+/// Between "ready" and "healed", a holder does not give way, but still has its claim. The retries
+/// wait out that gap.
 ///
 /// If the trigger point is a file call, the node is blocked in that call in the meantime. The
-/// harness lets the call go on after a second (`HELD_MAX` in `mechanisms/disk`), and the fault
+/// harness lets the call go on after a second (`HELD_MAX` in `disk/held_calls.rs`), and the fault
 /// would then miss its point. So this time must be well below a second.
 const HEAL_END_MAX: Duration = Duration::from_millis(500);
 
@@ -58,8 +54,8 @@ pub(super) enum Takeover {
     /// Another fault has claimed a node at its own trigger point, which may be the same point or a
     /// different one. The caller waits for the next occurrence of its trigger point.
     Forestalled,
-    /// A node is down, or its holder does not give way. The fault goes on without claims, and must
-    /// get its nodes in the usual way.
+    /// A node is down, or its holder does not give way. The fault claims nothing here, and waits
+    /// like any other fault until its nodes are free. So it may come long after its trigger point.
     Blocked,
 }
 
@@ -99,9 +95,10 @@ impl NemesisState {
             }
         }
 
-        // A node with a failing disk is claimed by a disk error, which gives way only to a power
-        // loss. That works even if the error has ended the node. `claim_if_running` moves the claim
-        // when the power loss begins, so nothing is left to do here.
+        // A node with a failing disk is claimed by a disk error. The loop has refused every
+        // newcomer but a power loss, which works even if the error has ended the node. Such a power
+        // loss claims none of its nodes here, not even those with sound disks. It gets them all
+        // when it begins, in `claim_if_running` (`inject/claims.rs`).
         let has_failing_disk = nodes.iter().any(|it| self.failing_disks.contains(it));
         if has_failing_disk {
             return Takeover::Granted;

@@ -1,8 +1,12 @@
-//! Limits how many nodes can be away at the same time.
+//! The limits on the faults of a schedule: how many nodes can be away at the same time, and how
+//! wrong a clock can be.
 //!
 //! A node is away while it is down, paused, cut off or damaged, and for a short time after that,
 //! because it has to recover. A target that is a role can be any node, so it counts in addition to
 //! all others.
+//!
+//! For example, with a limit of two nodes, a kill of n1 and n2 may overlap a partition of n1, but
+//! not a pause of n3 or of the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +21,8 @@ pub struct Budget {
     pub all: Option<usize>,
     /// The limit while a fault of this kind is installed, including its own targets.
     pub with: BTreeMap<FaultKind, usize>,
-    /// The faults that run once for the whole cluster, and count as one node.
+    /// The faults that have no choice of targets, and count as one node. These are faults from a
+    /// manifest's `[fault.NAME]` whose commands name no node, and so run once for the cluster.
     pub once: BTreeSet<FaultKind>,
     /// The maximum error of clocks. `None` allows any error.
     pub clocks: Option<Duration>,
@@ -52,10 +57,9 @@ impl Budget {
         self.exceeded_apart(faults, nodes, &[])
     }
 
-    /// Like `exceeded`, but the limit of a kind in `by_themselves` counts only faults of that kind.
-    /// A contract uses this to limit, say, the nodes that lose their memory, however many are cut
-    /// off. All faults that end processes count as one kind here, because each loses the memory of
-    /// its nodes.
+    /// Like `exceeded`, but counts the kinds in `by_themselves` apart from the others: the limit of
+    /// such a kind applies only to the nodes under that kind. A contract may allow one node to lose
+    /// its memory, say, however many are cut off.
     pub fn exceeded_apart(
         &self,
         faults: &[ScheduledFault],
@@ -63,30 +67,41 @@ impl Budget {
         by_themselves: &[FaultKind],
     ) -> Vec<usize> {
         let all: Vec<&ScheduledFault> = faults.iter().collect();
-        let exceeds = |place: &usize| {
-            let fault = all[*place];
-            // A long run has thousands of faults, and most have no limit.
-            if self.of(fault.fault) >= nodes {
-                return !self.admits(fault, &[fault], nodes);
-            }
-
-            let kind = fault.fault;
-            let counts = |other: FaultKind| {
-                let is_alike = other == kind || other.ends_processes() && kind.ends_processes();
-                is_alike || !by_themselves.contains(&kind)
-            };
-            let mut moments = overlaps(fault, &all, Duration::ZERO).into_iter();
-            !moments.all(|mut now| {
-                now.retain(|other| counts(other.fault));
-                self.admits(fault, &now, nodes)
-            })
-        };
+        let exceeds =
+            |index: &usize| !self.keeps_own_limit(all[*index], &all, nodes, by_themselves);
         (0..all.len()).filter(exceeds).collect()
     }
 
-    /// Returns whether a fault fits next to the faults in `beside`. Each fault keeps its nodes for
+    /// Returns whether `fault` stays within the limit of its kind for as long as it lasts.
+    fn keeps_own_limit(
+        &self,
+        fault: &ScheduledFault,
+        schedule: &[&ScheduledFault],
+        nodes: usize,
+        by_themselves: &[FaultKind],
+    ) -> bool {
+        let kind = fault.fault;
+        // A long run has thousands of faults, so skip the search for overlaps if the kind may hit
+        // all nodes.
+        if self.of(kind) >= nodes {
+            return self.allows_clock_error(fault);
+        }
+
+        let mut moments = overlaps(fault, schedule, Duration::ZERO).into_iter();
+        moments.all(|mut in_place| {
+            if by_themselves.contains(&kind) {
+                in_place.retain(|other| share_limit(kind, other.fault));
+            }
+            self.allows_at_moment(fault, &in_place, nodes)
+        })
+    }
+
+    /// Returns whether a new fault can join the faults in `beside`. Each fault keeps its nodes for
     /// `guard` after its end.
-    pub(super) fn allows(
+    ///
+    /// The new fault may push a fault that it overlaps beyond that fault's own limit, so this
+    /// checks them all.
+    pub(super) fn has_room_for(
         &self,
         fault: &ScheduledFault,
         beside: &[&ScheduledFault],
@@ -94,17 +109,32 @@ impl Budget {
         guard: Duration,
     ) -> bool {
         let mut moments = overlaps(fault, beside, guard).into_iter();
-        moments.all(|now| now.iter().all(|one| self.admits(one, &now, nodes)))
+        moments.all(|in_place| {
+            let mut faults = in_place.iter();
+            faults.all(|one| self.allows_at_moment(one, &in_place, nodes))
+        })
     }
 
-    /// Returns whether a fault is within its limits while all faults in `now` are installed.
-    fn admits(&self, fault: &ScheduledFault, now: &[&ScheduledFault], nodes: usize) -> bool {
-        let counts = |other: &&&ScheduledFault| {
-            std::ptr::eq(**other, fault) || other.fault.info().takes_nodes_away
-        };
-        let off = fault.clock.map(|clock| clock.farthest(fault.lasts));
-        let is_close = off.zip(self.clocks).is_none_or(|(off, most)| off <= most);
-        is_close && self.count(now.iter().filter(counts).copied(), nodes) <= self.of(fault.fault)
+    /// Returns whether `fault` is within its limits at a moment that has the faults `in_place`.
+    fn allows_at_moment(
+        &self,
+        fault: &ScheduledFault,
+        in_place: &[&ScheduledFault],
+        nodes: usize,
+    ) -> bool {
+        // The fault's own targets always count, even if it takes no node away, as with packet loss.
+        let counted = in_place.iter().copied().filter(|&other| {
+            let is_itself = std::ptr::eq(other, fault);
+            is_itself || other.fault.info().takes_nodes_away
+        });
+        self.allows_clock_error(fault) && self.count(counted, nodes) <= self.of(fault.fault)
+    }
+
+    fn allows_clock_error(&self, fault: &ScheduledFault) -> bool {
+        let error = fault.clock.map(|change| change.farthest(fault.lasts));
+        error
+            .zip(self.clocks)
+            .is_none_or(|(error, most)| error <= most)
     }
 
     /// Returns the number of nodes that these faults take away together.
@@ -130,6 +160,12 @@ impl Budget {
         }
         (named.len() + others).min(nodes)
     }
+}
+
+/// Returns whether two kinds count as one under a limit that is counted apart. All faults that end
+/// processes do, because each loses the memory of its nodes.
+fn share_limit(kind: FaultKind, other: FaultKind) -> bool {
+    other == kind || other.ends_processes() && kind.ends_processes()
 }
 
 /// Returns the sets of faults in place at the start of `fault`, and at each start of another fault

@@ -5,25 +5,16 @@
 //! is a `Schedule`: a list of faults, each with a start, a length and targets.
 //!
 //! Each fault hits one *place*: a service, or the connections from one service to another. A system
-//! without services is a single place. Each pair of a kind and a place has a *generator*
-//! (`KindDraw`), such as "kills of the service `db`". The steps are:
+//! without services is a single place. The steps are:
 //!
-//! 1. Create the generators.
-//! 2. Choose the times. A *slot* is the start and the length of a fault that has no targets yet.
-//!    A generator gets its slots in one of two ways:
-//!    - Usually each kind has its own *timeline*, whatever the other kinds do, so faults may
-//!      overlap. Each timeline has its own random stream, so adding a kind does not move the other
-//!      kinds.
-//!    - Faults of services, and of a cluster that recovers slowly, take [`turns`] instead: one
-//!      fault follows another, with a rest in between. Timelines suit neither. A service can have
-//!      only one fault at a time, so many slots would collide, and a slow cluster would never get
-//!      to serve. Such faults use timelines only if the user sets the interval or the length of
-//!      faults.
-//!
-//!    A timeline belongs to a kind, and not to a generator. If `db` and `app` can both be killed,
-//!    there is one timeline of kills, and step 3 chooses the place for each of its slots.
-//! 3. Give each slot its targets and options ([`kind`]), so that the fault fits next to those that
-//!    are already in the schedule ([`placement`]). A slot for which no node is free is dropped.
+//! 1. Create a *generator* (`KindDraw`) for each pair of a kind and a place, such as "kills of the
+//!    service `db`".
+//! 2. Choose the *slots*: the starts and lengths of faults that have no targets yet. In
+//!    `timelines`, each kind has a pace of its own, so faults may overlap. In [`turns`], one fault
+//!    follows another, which suits services and slow clusters. One schedule can have both.
+//! 3. Let a generator give each slot its targets and options ([`kind`]), so that the fault fits
+//!    next to those that are already in the schedule ([`placement`]). A slot for which no node is
+//!    free is dropped.
 //!
 //! For example, with two timelines:
 //!
@@ -35,14 +26,14 @@
 //!
 //! Every requested kind must occur, so step 2 marks some slots as *sure*, normally one of each
 //! kind. Step 3 handles sure slots first, never drops them, and lets no overlapping fault take
-//! their nodes. A sure fault names its nodes if the options allow that. A target such as "the
-//! leader" would be less certain, because there may be no leader at that time.
+//! their nodes.
 
 mod coverage;
 mod kind;
 mod place;
 mod placement;
 pub(super) mod stack;
+mod timelines;
 mod turns;
 mod upgrades;
 
@@ -52,7 +43,7 @@ use self::kind::KindDraw;
 use self::place::Place;
 use self::placement::Placement;
 use super::Schedule;
-use super::options::{DrawError, FaultPace, ScheduleOptions};
+use super::options::{DrawError, ScheduleOptions};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::{FaultKind, Node};
 
@@ -68,8 +59,9 @@ pub fn draw(seed: u64, options: &ScheduleOptions) -> Result<Schedule, DrawError>
 /// Generates the faults of all places. `common` has the options of the whole system, and each place
 /// also has options of its own.
 ///
-/// A *rolling* fault hits all nodes one after the other. It occupies every node for a long time,
-/// and may leave no room for another kind. In that case, a second attempt avoids rolling faults.
+/// A kind should hit every node, so its sure fault *rolls* if it can: it hits all nodes one after
+/// the other. That occupies every node for a long time, and may leave no room for another kind. In
+/// that case, a second attempt avoids rolling faults.
 fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Schedule, DrawError> {
     let attempt = |may_roll: bool| {
         let generators = create_generators(seed, common, places, may_roll)?;
@@ -124,12 +116,18 @@ fn fill_schedule(
     // places have the same guard time. If faults take turns, `turns::draw` returns the guard time
     // instead, because it must fit into the rests between the turns.
     let usual_guard_ms = generators.first().map_or(0, |it| it.place.guard_ms());
-    let turns = turns::draw(&generators, &mut rng);
-    let (mut slots, guard_ms) = turns.unwrap_or((Vec::new(), usual_guard_ms));
-    slots.extend(draw_timelines(&mut generators));
+    let (mut slots, guard_ms) = match turns::draw(&generators, &mut rng) {
+        Some(turns_and_guard) => turns_and_guard,
+        // No generator takes turns.
+        None => (Vec::new(), usual_guard_ms),
+    };
+    slots.extend(timelines::draw(&mut generators));
 
     // A generator tries to hit every node at least once, which its `coverage` tracks. It must know
     // how many faults it has left: with fewer faults, each must hit more nodes.
+    //
+    // A timeline with several places counts only for its first generator. That does no harm,
+    // because a system with several places does not demand that a kind hits every node.
     for (index, generator) in generators.iter_mut().enumerate() {
         let count = slots.iter().filter(|slot| slot.generator == index).count();
         generator.coverage.expect_faults(count);
@@ -139,8 +137,8 @@ fn fill_schedule(
     //
     // 1. Sure slots before the others.
     // 2. Slots with a fixed node before the others, because they have the fewest choices.
-    // 3. By time, because faults that cannot overlap pack best that way. Where faults may overlap,
-    //    the few sure slots need no such packing, and go only by rule 4.
+    // 3. By time, because faults that cannot overlap pack best that way. Sure slots that may
+    //    overlap others need no packing, and skip this rule.
     // 4. By generator, and so by kind.
     slots.sort_by_key(|slot| {
         let ignores_time = slot.sure && generators[slot.generator].place.allows_overlap();
@@ -210,6 +208,9 @@ fn place_slot<'a>(
 #[derive(Clone, Copy)]
 struct TimeSlot {
     /// The index of the generator that owns the slot, in the list of all generators.
+    ///
+    /// For a turn, that generator makes the fault. A timeline belongs to a whole kind, so its slots
+    /// have the kind's first generator, and `place_slot` may pass them on to another place.
     generator: usize,
     at: u64,
     lasts: u64,
@@ -217,70 +218,6 @@ struct TimeSlot {
     sure: bool,
     /// The node that the fault must hit. Only the steps of an upgrade have one.
     node: Option<Node>,
-}
-
-/// Generates the slots of all generators that take no turns.
-///
-/// A kind has one timeline for all its places, which its first generator draws. Upgrades are the
-/// exception: each place upgrades its own nodes, and so has its own timeline.
-fn draw_timelines(generators: &mut [KindDraw]) -> Vec<TimeSlot> {
-    let mut slots = Vec::new();
-    let mut kinds_with_timeline = BTreeSet::new();
-    for (index, generator) in generators.iter_mut().enumerate() {
-        if generator.takes_turns {
-            continue;
-        }
-        if generator.fault == FaultKind::Upgrade {
-            slots.extend(upgrades::timeline(index, generator));
-        } else if kinds_with_timeline.insert(generator.fault) {
-            slots.extend(draw_timeline(index, generator.pace, &mut generator.rng));
-        }
-    }
-
-    // Step 3 makes a sure fault a rolling one if it can (see `generate`). The fault then needs a
-    // slot that is long enough for all nodes. `lengthen` does nothing for a kind that cannot roll.
-    for slot in slots.iter_mut().filter(|slot| slot.sure) {
-        generators[slot.generator].lengthen(slot);
-    }
-    slots
-}
-
-/// Generates one timeline for the generator with the index `owner`, and makes a random slot sure.
-///
-/// The slots lie between `pace.start` and `pace.end`. On average, one begins every `pace.interval`
-/// and lasts for `pace.lasts`.
-fn draw_timeline(owner: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSlot> {
-    // The mean time from the end of a fault to the start of the next.
-    let gap = pace.interval - pace.lasts;
-    let slot = |at, lasts| TimeSlot {
-        generator: owner,
-        at,
-        lasts,
-        sure: false,
-        node: None,
-    };
-
-    let mut slots = Vec::new();
-    let mut at = pace.start + rng.between(0, gap);
-    loop {
-        let lasts = pace.draw_lasts(rng);
-        if at + lasts > pace.end {
-            break;
-        }
-        slots.push(slot(at, lasts));
-        // Each gap is between half and one and a half times the mean.
-        at += lasts + rng.between(gap.div_ceil(2), gap * 3 / 2);
-    }
-    // Every kind must occur at least once.
-    if slots.is_empty() {
-        let lasts = pace.draw_lasts(rng);
-        let at = rng.between(pace.start, pace.end - lasts);
-        slots.push(slot(at, lasts));
-    }
-
-    let sure = rng.below(slots.len() as u64) as usize;
-    slots[sure].sure = true;
-    slots
 }
 
 #[cfg(test)]

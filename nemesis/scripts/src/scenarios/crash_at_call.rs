@@ -3,9 +3,10 @@
 //!
 //! - `tear_write` cuts the power in the middle of a write.
 //! - `at_rare_call` crashes around the calls of a snapshot or a compaction. The harness counts each
-//!   service's calls by their kind and their files. A call is *rare* if it is far less frequent
-//!   than the most frequent one. While a fault waits for it, clients run at full speed, unless the
-//!   user has set `--rate` or `--concurrency`.
+//!   service's calls by their kind and their files. A call counts as *rare* here if it is far less
+//!   frequent than the most frequent one, or if it creates, renames or deletes a file. While a
+//!   fault waits for it, clients run at full speed, unless the user has set `--rate` or
+//!   `--concurrency`.
 //! - `in_recovery` crashes a node again while it restarts.
 //!
 //! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
@@ -40,8 +41,11 @@ const SINGLE_NODE_TURNS: usize = 4;
 /// in this one, has not come yet.
 const SYNCS_UNTIL_LATE_CRASH: Option<u64> = Some(40);
 
-/// The crashes at a rare call, the most revealing first. With `None`, the crash comes at the call.
-/// With a number, the power fails that many syncs after it.
+/// The crashes at a rare call. Each turn takes the next, and a short run has only a few turns, so
+/// the most revealing come first.
+///
+/// With `None`, the crash comes just before the call. With a number, the power fails that many
+/// syncs after it. So with 1, the call has happened, but no sync has made it durable.
 const AT_RARE_CALLS: [(FileAction, Option<u64>); 8] = [
     (Write, None),
     (Rename, SYNCS_UNTIL_LATE_CRASH),
@@ -67,6 +71,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         let attempt = |rank, script| Attempt::new(rank, position, PowerLoss, script);
         attempts.push(attempt(Rank::Basic, tear_write).repeated_for(TORN_WRITES_TIME / nodes));
         attempts.push(Attempt {
+            // The report says so if no turn has met a rare call.
             evidence: Some(Evidence::RareCall),
             turns: if nodes == 1 { SINGLE_NODE_TURNS } else { 1 },
             ..attempt(Rank::Further, at_rare_call).repeated_for(RARE_CALLS_TIME / nodes)
@@ -75,6 +80,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(attempt(Rank::Further, in_recovery));
         }
     }
+
+    // Every variant needs `power-loss` among the run's faults, even one that only kills. File calls
+    // are not intercepted otherwise.
     layout.require_any(attempts, PowerLoss)
 }
 
@@ -93,40 +101,79 @@ fn tear_write(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// Crashes a node at or after a rare call. Each turn takes another entry of `AT_RARE_CALLS`.
+/// A crash that `at_rare_call` can write.
+struct Crash {
+    /// The trigger point: the value of `--after`, with its flags.
+    trigger: String,
+    /// The number of syncs from the trigger point to the crash, as in `AT_RARE_CALLS`.
+    syncs_later: Option<u64>,
+}
+
+/// Crashes a node at or after a rare call.
 fn at_rare_call(script: &mut ScriptWriter<'_>) {
-    // List the crashes that this service offers. Each has its trigger point, which is the value of
-    // `--after` with its flags, and the number of syncs until the crash. With `--or-rarest`, the
-    // saved steps also work on a version of the system that names its files differently: if no file
-    // matches, later rounds wait at the files that get this call most rarely.
+    let crashes = list_crashes(&script.calls);
+    let is_single_node = !script.layout.is_composed() && script.service().nodes.len() == 1;
+    let crash = if is_single_node {
+        choose_for_single_node(crashes, script)
+    } else {
+        take_in_turn(crashes, script.turn)
+    };
+
+    if let Some(crash) = crash {
+        write_crash(script, crash);
+    }
+}
+
+/// Returns the entries of `AT_RARE_CALLS` whose calls the service has made.
+fn list_crashes(calls: &[FileCall]) -> Vec<Crash> {
     let mut crashes = Vec::new();
     for (action, syncs_later) in AT_RARE_CALLS {
-        if let Some(call) = find_rare_call(&script.calls, action) {
-            let files = quote(&format!("{FILE_KIND_PREFIX}{}", call.files));
-            crashes.push((format!("{action} --file {files} --or-rarest"), syncs_later));
+        if let Some(files) = find_rare_files(calls, action) {
+            let files = quote(&format!("{FILE_KIND_PREFIX}{files}"));
+            // With `--or-rarest`, the saved steps also work on a version of the system that names
+            // its files differently: if no file matches, later rounds wait at the files that get
+            // this call most rarely.
+            crashes.push(Crash {
+                trigger: format!("{action} --file {files} --or-rarest"),
+                syncs_later,
+            });
         }
     }
+    crashes
+}
 
-    // A node may have made no rare call yet. If it is the system's only node, the run has time to
-    // wait for its first snapshot. So turn 0 waits for the creation of any file.
-    let is_alone = !script.layout.is_composed() && script.service().nodes.len() == 1;
-    if crashes.is_empty() && is_alone && script.turn == 0 && !script.calls.is_empty() {
-        crashes.push((Create.to_string(), SYNCS_UNTIL_LATE_CRASH));
-    }
-    if crashes.is_empty() {
-        return;
+/// Returns the crash with this number. The list repeats.
+fn take_in_turn(mut crashes: Vec<Crash>, number: usize) -> Option<Crash> {
+    let index = number.checked_rem(crashes.len())?;
+    Some(crashes.swap_remove(index))
+}
+
+/// Chooses the crash for a system of one node, whose run has the time to wait long for a rare call.
+fn choose_for_single_node(mut crashes: Vec<Crash>, script: &ScriptWriter<'_>) -> Option<Crash> {
+    // The node may have made no rare call yet. Turn 0 then waits for the creation of any file, as
+    // by the first snapshot.
+    if crashes.is_empty() && script.turn == 0 && !script.calls.is_empty() {
+        crashes.push(Crash {
+            trigger: Create.to_string(),
+            syncs_later: SYNCS_UNTIL_LATE_CRASH,
+        });
     }
 
+    // That wait must not cost the most revealing crash. So the turns 0, 1, 2, … take the crashes 0,
+    // 0, 1, ….
+    let mut crash = take_in_turn(crashes, script.turn.saturating_sub(1))?;
+    crash.trigger += &format!(" --within {RARE_CALLS_TIME:?}");
+    Some(crash)
+}
+
+fn write_crash(
+    script: &mut ScriptWriter<'_>,
+    Crash {
+        trigger,
+        syncs_later,
+    }: Crash,
+) {
     let victim = script.name("victim", "any", &[]);
-    // Each turn takes the next crash of the list. A single node may have spent turn 0 on the wait
-    // above, and must not skip the most revealing crash for that. So its turns 0, 1, 2, … take the
-    // crashes 0, 0, 1, ….
-    let index = script.turn.saturating_sub(usize::from(is_alone));
-    let (trigger, syncs_later) = &crashes[index % crashes.len()];
-    let mut trigger = trigger.clone();
-    if is_alone {
-        trigger += &format!(" --within {RARE_CALLS_TIME:?}");
-    }
     match syncs_later {
         // Prefer a kill. Unlike a power loss, it undoes no earlier call, such as one that has
         // emptied the file.
@@ -144,23 +191,25 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 }
 
-/// Returns the call of this kind to crash at: a rare one, or any creation, rename or deletion.
-/// `calls` has the rarest first.
-fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
-    let counted = calls.iter().find(|it| it.is_worth_a_crash(action));
-    if counted.is_some() || action != Write {
-        return counted;
+/// Returns the pattern of the files for which this action is rare. `calls` has the rarest first.
+fn find_rare_files(calls: &[FileCall], action: FileAction) -> Option<&str> {
+    if let Some(call) = calls.iter().find(|it| it.is_worth_a_crash(action)) {
+        return Some(&call.files);
+    }
+    if action != Write {
+        return None;
     }
 
-    // No rare write was counted. But if a fault came just as a file was created, the writes to that
-    // file were not counted. So take a file that has a creation and no writes. Skip it if it is
-    // renamed or deleted, since those calls can be targeted instead.
+    // No rare write was counted. But calls during a fault and its aftermath are not counted, and a
+    // fault may have come just as a file was created. So take a file that has a creation and no
+    // writes. Skip it if it is renamed or deleted, since those calls can be targeted instead.
     let has_other_call = |files: &str| {
         let mut on_files = calls.iter().filter(|it| it.files == files);
         on_files.any(|it| [Write, Rename, Delete].contains(&it.action))
     };
     let mut created = calls.iter().filter(|it| it.action == Create);
-    created.find(|new| !has_other_call(&new.files))
+    let new = created.find(|new| !has_other_call(&new.files))?;
+    Some(&new.files)
 }
 
 /// Crashes a node again at its first write after a restart. A recovery that rewrites its files must

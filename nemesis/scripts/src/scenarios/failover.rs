@@ -9,30 +9,24 @@
 //! | `fail_over` | the plain form, with a partition, a pause or a kill |
 //! | `wake_up_alone` | a paused leader wakes up behind a partition |
 //! | `depose_deaf_leader` | the leader's last writes arrive, but their replies do not |
-//! | `interrupt_election` | a second candidate asks for the votes of the same term |
+//! | `interrupt_election`, in its own module | a second candidate asks for the votes of the same term |
 //!
-//! In the last variant, the voters must remember that they have given their votes (§5.2, and figure
-//! 2). It goes like this:
-//!
-//! 1. The leader of term 4 is killed.
-//! 2. Another node logs that it has won term 5. All voters, the winner too, are killed at once. The
-//!    winner's first entry must not reach them, or they would refuse the old leader for its shorter
-//!    log. Delayed packets or slow disks see to that.
-//! 3. The old leader restarts first, times out, and asks for votes for term 5.
-//! 4. The voters are back by then. If they have forgotten their votes, term 5 gets a second leader.
+//! A fault's step lasts until its `heal`, or the end of the round. A round counts only if its
+//! faults take effect and its waits are met, except for those with `--optional`.
 //!
 //! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
 //! its priority if time is short: `Basic`, then `Further`, then `Spare`. `allows(kind, n)` checks
 //! that the service may get this kind of fault on `n` nodes.
 
+mod election;
+
 use std::time::Duration;
 
-use tribunal_nemesis::FaultKind::{Delay, Kill, Partition, Pause};
+use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
 
 use super::attempt::SMALL_CLUSTER;
 use super::writer::MORE_WRITES;
-use super::{Attempt, Essential, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
-use crate::step::quote;
+use super::{Attempt, Essential, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
     // The first turn at each service comes before the scenarios that are not essential.
@@ -57,22 +51,6 @@ const LAST_REPLIES_TIME: &str = "50ms";
 /// three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
 
-/// The delay of the voters' packets in an interrupted election. It is long enough to kill the
-/// voters before the winner's first entry reaches them, and short enough to split few votes.
-const ELECTION_DELAY: &str = "30ms";
-
-/// The time by which the old leader restarts before the voters, as a share of its downtime, which
-/// is about one election. It then times out first, but only after the others are back.
-const HEAD_START: &str = "20%";
-
-/// The time for which elections are interrupted. Only some turns get the old leader into the same
-/// term, and a small store has six turns in this time.
-const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
-
-/// The time for interrupted elections with slow disks, which keep the first entry from the voters
-/// in most turns, and need no delay.
-const INTERRUPTS_WITH_SLOW_DISKS_FOR: Duration = Duration::from_millis(500);
-
 /// The number of turns of `depose_deaf_leader`. Only some catch a write whose client still waits
 /// when its leader is deposed.
 const DEAF_TURNS: usize = 3;
@@ -85,14 +63,15 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
+            // One turn if the nodes report their leader, and otherwise one for each node.
             let mut attempt = Attempt::new(rank, position, kind, fail_over).for_any_leader(service);
-            // The first turn of a partition is short, so add a turn for the long isolation.
+            // Turn 0 of a partition is short, so add a turn: the leader must get a long one too.
             attempt.turns += usize::from(kind == Partition);
             attempts.push(attempt);
         }
 
-        // With short timers, the next two variants are left out. `fail_over` then lets a paused
-        // leader wake up alone, in place of the first of them.
+        // The next two variants are left out if the timers are known to be short. `fail_over`
+        // itself then lets a paused leader wake up alone.
         let has_short_timers = has_short_timers(layout);
         if !has_short_timers
             && layout.has_workload
@@ -117,16 +96,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             });
         }
 
-        if (layout.has_switch || layout.has_slow_disks) && can_interrupt_election(service) {
-            let time = if layout.has_slow_disks {
-                INTERRUPTS_WITH_SLOW_DISKS_FOR
-            } else {
-                INTERRUPTS_FOR
-            };
-            attempts.push(
-                Attempt::new(Rank::Further, position, Kill, interrupt_election).repeated_for(time),
-            );
-        }
+        attempts.extend(election::attempt(layout, position, service));
     }
     layout.require_any(attempts, Partition)
 }
@@ -135,18 +105,6 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 /// election timeout, and its timers are short.
 fn has_short_timers(layout: &Layout) -> bool {
     layout.election_timeout.is_some()
-}
-
-/// Returns whether the service allows the faults of `interrupt_election`, and has a known log line
-/// (`election_line`) with which a node announces that it has won.
-fn can_interrupt_election(service: &ServiceLayout) -> bool {
-    // A partition holds packets back, and a system that survives that also survives late packets.
-    // So `Delay` need not be among the service's kinds, as long as the contract does not limit it.
-    let allows_faults = service.allows_on_all(Kill)
-        && service.allows_on_all(Partition)
-        && service.budget.of(Delay) >= service.nodes.len();
-
-    allows_faults && service.election_line.is_some() && service.nodes.len() >= SMALL_CLUSTER
 }
 
 /// Hits the leader with the attempt's kind of fault, until its successor has acknowledged writes
@@ -181,10 +139,11 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
         steps!(script, "heal pause {old}", "sleep {WAKE_UP_TIME}");
     }
 
-    // Turn 0 stays short, because it comes early in the run, and the walk begins only after it. The
-    // next three turns isolate the leader for long. That is once for each node of a small cluster,
-    // in case the leader is unknown.
+    // Turn 0 stays short, because it comes early in the run, and the walk begins only after it.
+    // Each later turn of a partition isolates its node for long. If the leader is unknown, there is
+    // such a turn for each node, but only up to the three nodes of a `SMALL_CLUSTER`.
     if kind == Partition && (1..=SMALL_CLUSTER).contains(&script.turn) {
+        // Keep the partition until it has lasted this long, or less with short timers.
         script.outlast_timeouts(ISOLATION);
     }
 }
@@ -214,6 +173,7 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(
         script,
+        // Cut the leader off while one of its writes is under way.
         "await open-write at {old} --within {REQUESTS_WITHIN} --optional",
         "partition {old} --cut in --optional",
         "sleep {LAST_REPLIES_TIME}",
@@ -228,31 +188,4 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     } else {
         steps!(script, "await failover");
     }
-}
-
-/// Writes the interrupted election that the top of this file describes.
-fn interrupt_election(script: &mut ScriptWriter<'_>) {
-    let Some(line) = script.service().election_line else {
-        return;
-    };
-    let is_won = quote(&format!("log:{line}"));
-
-    let old = script.name_leader("old");
-    let voters = script.name("voters", "all", &[&old]);
-    let needs_delay = !script.layout.has_slow_disks;
-    if needs_delay {
-        steps!(script, "delay {voters} --strength {ELECTION_DELAY}");
-    }
-    steps!(script, "kill {old}", "kill {voters} --after {is_won}");
-    if needs_delay {
-        steps!(script, "heal delay {voters}");
-    }
-    steps!(
-        script,
-        // The old leader has the longest log, and has not heard of the new term.
-        "heal {old}",
-        "sleep {HEAD_START} of {old}",
-        "heal {voters}",
-        "await failover --optional",
-    );
 }

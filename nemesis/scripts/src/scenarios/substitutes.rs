@@ -4,6 +4,15 @@
 //! to keep a node away until a later `heal`. If the contract forbids such a kill, a pause or a
 //! partition does that job too. So `kill old` becomes `pause old`, and no scenario needs a variant
 //! for such systems.
+//!
+//! Nodes that recover their state from the other nodes, such as nodes without a disk, are a special
+//! case. After a kill, such a node may stay unready while the others have faults. That has two
+//! consequences:
+//!
+//! - In `kill a`, `partition b`, `heal a`, the heal may not bring `a` back for the later steps. So
+//!   a kill that a later step heals is always replaced.
+//! - In `kill a --for 0s`, `kill b`, the second kill may wait in vain for the contract to allow it.
+//!   So `a` counts against the contract for the whole round.
 
 use std::time::Duration;
 
@@ -31,7 +40,8 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
             return Some(steps);
         }
 
-        // Replace the last forbidden fault that has a substitute, and then check again.
+        // Replace only one fault, and then check again, because the faults that overlap it may fit
+        // afterwards. Of those that have a substitute, take the last.
         let (position, kind) = forbidden
             .into_iter()
             .rev()
@@ -45,8 +55,7 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
 ///
 /// 1. Together with the faults that it overlaps, it hits more nodes than the contract allows.
 /// 2. The run does not inject its kind, for example because `--faults` leaves that out.
-/// 3. It ends a node that recovers its state from the other nodes, and a later step heals it. The
-///    node may not get ready at that step, because the others may have faults then.
+/// 3. It ends a node that recovers from the other nodes, and a later step heals it.
 fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     // A dry run yields the faults, with made-up times that show which of them overlap.
     let script = Script::generated("", steps.to_vec());
@@ -62,8 +71,9 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = of_service.unzip();
 
         let nodes = service.nodes.len();
-        // Case 1. A contract can give a kind a limit of its own, against which the nodes under
-        // other faults do not count. `by_themselves` lists those kinds.
+        // Case 1. This lists each fault whose kind's limit is exceeded at some time during it. All
+        // nodes that are away count, except for the kinds in `by_themselves`: their limits count
+        // only faults of the same kind.
         let mut indices = (service.budget).exceeded_apart(&faults, nodes, &service.by_themselves);
         // Case 2.
         indices.extend((0..faults.len()).filter(|index| {
@@ -83,7 +93,7 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     Some(forbidden)
 }
 
-/// Returns whether the fault at `position` has no length (it is *held*), and a later step heals it.
+/// Returns whether the fault at `position` lasts until its heal, and a later step heals it.
 fn is_healed_later(steps: &[Step], position: usize) -> bool {
     let fault = steps[position].fault().filter(|it| it.is_held());
     let heals_it = |step: &Step| matches!(step, Step::Heal(it) if fault.is_some_and(|fault| it.selects(fault)));
@@ -99,9 +109,7 @@ fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<Schedul
     // the later steps wait until it is in place, so drop the trigger point.
     counted.after = None;
 
-    // A node that recovers its state from the others may stay unready after its heal. A later kill
-    // waits until the contract allows one more, and would wait for this node in vain. So count the
-    // node for the whole round.
+    // The node recovers from the other nodes, and so may stay unready for the whole round.
     if service.may_need_others_after(counted.fault) {
         counted.lasts = WHOLE_ROUND;
     }
@@ -134,6 +142,6 @@ fn replace_kind(steps: &mut [Step], position: usize, kind: FaultKind) {
     fault.order.kind = Some(kind.to_string());
     // Keep `--quiet`, which pauses the clients before the fault, only if the new kind supports it.
     fault.quiet &= kind.has_option(FaultOption::Quiet);
-    // Reset the connections: data that was only held would arrive after the heal.
+    // Reset the connections. Under the usual cut, data only waits, and would arrive after the heal.
     fault.order.cut = (kind == Partition).then_some(Cut::Reset);
 }

@@ -16,14 +16,15 @@
 //! The walk finds bugs by the number of its tries, so it waits for no recovery and for no node. A
 //! move usually ends after 1 to 8 writes, and a round has up to six moves.
 //!
-//! This file decides which walks a system gets, and for how long. Its modules write the steps of a
-//! round:
+//! This file decides which walks a system gets. Each is an `Attempt`, which has a minimum number of
+//! rounds, and is then repeated until its time is used up. The modules write the steps of a round:
 //!
 //! | module | holds |
 //! |---|---|
 //! | `gait` | the round's theme, such as many restarts, and its random parameters |
-//! | `walker` | the steps of the moves, and the forms that they take under a strict contract |
-//! | `choices`, `absence` | the nodes and faults of the moves, and the contract's room for them |
+//! | `walker` | the steps of the moves |
+//! | `choices` | the nodes and faults of a move |
+//! | `absence` | the check that the contract allows the faults of a move together |
 
 mod absence;
 mod choices;
@@ -59,10 +60,9 @@ const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 /// The time of a walk through the whole system. Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
-/// The minimum numbers of rounds, which an `Attempt` calls turns. The fault `held-links`, which
-/// stalls single connections, first comes in the third round among replicas, and in the second
-/// round through the system. Each minimum reaches up to that round, so that the report says if a
-/// run had no time for it.
+/// The minimum numbers of rounds, which an `Attempt` calls turns. The report says if a run had no
+/// time for them. The fault `held-links`, which stalls single connections, first comes in the third
+/// round among replicas, and in the second round through the system. These minimums include it.
 const TURNS_AMONG_REPLICAS: usize = 3;
 const TURNS_THROUGH_SYSTEM: usize = 2;
 
@@ -86,7 +86,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     let mut whole_system = None;
     for (position, service) in layout.services.iter().enumerate() {
-        let Some(kind) = service.first_allowed(&ABSENCES, 1) else {
+        let nodes_away = 1;
+        let Some(kind) = service.first_allowed(&ABSENCES, nodes_away) else {
             continue;
         };
         let attempt = |script, turns| Attempt {
@@ -108,7 +109,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         }
     }
     attempts.extend(whole_system);
-    layout.require_any(attempts, Partition)
+
+    let kind_to_ask_for = Partition;
+    layout.require_any(attempts, kind_to_ask_for)
 }
 
 /// Returns whether the service's nodes work together, and are not known to keep each key on only
@@ -131,6 +134,7 @@ impl Ground {
             gait: Gait::draw(script, self),
             script,
             ground: self,
+            // No move has been written yet.
             number: 0,
         };
         walker.write_round();
@@ -143,7 +147,8 @@ impl Ground {
         }
     }
 
-    /// Returns the services of this ground that allow `held-links` on all their nodes.
+    /// Returns the services of this ground that allow `held-links` on all their nodes. A round has
+    /// that fault only if there are any, and then stalls the connections of them all.
     fn held_services<'a>(
         self,
         script: &ScriptWriter<'a>,

@@ -1,13 +1,15 @@
 //! Kills a node, and damages one of its files or empties its data folder.
 //!
 //! ```text
-//!   every node up and whole ──> kill ── damage a file ── restart
-//!                                                          │ ends, soon
-//!                                             restart ── repair it <──┘
+//!   kill ── damage a file ── restart ── the node keeps running
+//!                               '── the node exits ── repair the file ── restart
 //! ```
 //!
-//! A node may refuse a damaged file. The file is then repaired, unless it was written in the
-//! meantime.
+//! A node may refuse a damaged file by exiting. The repair then puts the original back. After a
+//! *wipe*, which has emptied the folder, it puts back all files, and discards any new ones.
+//!
+//! `it` is the fault in progress. In its report, `say` adds evidence as text, `fact` adds it as
+//! data, and `because` explains a problem. `it.core` has the state that all faults share.
 
 use super::*;
 use crate::cluster::DamageTargets;
@@ -41,6 +43,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node, how: Damage) ->
     Ok(match damaged {
         None => it.restart(&nodes).await,
         Some(damaged) => {
+            // `it.restart` would take an exit for a failure, so restart and report separately.
             let started = restart_damaged(it, node, how, &damaged).await;
             it.report_restarts(vec![(node, started)])
         }
@@ -90,17 +93,18 @@ fn expect_other_files(it: &Injection<'_>, node: Node) {
     }
 }
 
-/// Returns the wanted node, or else the next node that has files to damage. Later faults use the
-/// same substitute.
+/// Returns the wanted node, or else the next node that has files to damage. A run keeps its damage
+/// to a limited number of nodes, so later faults use the same substitute.
 fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
     let cluster = it.cluster();
+    // A person has named this node, as in a scenario, so no other may replace it.
     if it.has_exact_target() {
         return Some((wanted, cluster.damageable(wanted)?));
     }
 
     let substitute = it.core.lock().substitutes.get(&wanted).copied();
-    // Try an earlier substitute first. Then try the peers, starting at `wanted` and wrapping
-    // around.
+    // Try an earlier substitute first. Then try the nodes of the service, starting at `wanted`
+    // itself and wrapping around.
     let (before, from): (Vec<Node>, Vec<Node>) = it
         .core
         .peers_of(wanted)
@@ -144,6 +148,7 @@ async fn restart_damaged(
         return Err(why);
     }
     expect_other_files(it, node);
+    // This fails if the node has written to the file, whose correct content is then unknown.
     let repaired = damaged.repair();
     repaired.map_err(|error| format!("it refused its damaged file ({why}), and {error}"))?;
     let name = node_name(node);
@@ -173,6 +178,7 @@ async fn try_restart(core: &NemesisCore, node: Node) -> Result<RestartInfo, Stri
     // From now on, an exit is unexpected again.
     let goes_on = processes.expect_exit(node, None);
     goes_on.map_err(|_| "ended soon after its restart".to_owned())?;
+    // The node is back, so the final heal of the run need not restart it.
     core.lock().killed.remove(&node);
     Ok(RestartInfo { pid, ready_after })
 }

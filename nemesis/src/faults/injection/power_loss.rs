@@ -6,37 +6,34 @@
 //!                  '──> half of the time is over ──^
 //! ```
 //!
-//! The harness intercepts the nodes' file calls, and *holds* the fatal one: the node stays blocked
-//! in it until the kill.
+//! The harness intercepts the nodes' file calls, and never lets the fatal one return. The flags
+//! choose that call, and arrive here as the options `call` and `ordinal`:
 //!
-//! A fault with a trigger point (`--after`) gets here while its node is already held at that point.
-//! The flags decide when the power fails:
+//! | flags | the power fails | `call` | `ordinal` |
+//! |---|---|---|---|
+//! | `--sync 3` | at the third sync | `Sync` | 3 |
+//! | `--after write:5` | in the fifth write itself | `Write` | 1 |
+//! | `--after write:5 --sync 3` | at the third sync after that write | `Sync` | 3 |
+//! | `--after rename` | at the next sync, usually in the middle of a snapshot | `Sync` | 1 |
+//! | none, in a step of a scenario or in `tribunal fault` | at once | | 0 |
 //!
-//! | flags | the power fails |
-//! |---|---|
-//! | `--sync 3` | at the third sync |
-//! | `--after write:5` | in the fifth write itself |
-//! | `--after write:5 --sync 3` | at the third sync after that write |
-//! | `--after` a creation, rename or deletion | at a later sync; the node is usually in the middle of a snapshot or a compaction |
-//! | none, in a step of a scenario or in `tribunal fault` | at once |
+//! With `--after`, the fault begins while the harness *holds* its node in that call. `await_call`
+//! ends the hold, and counts from the held call on. So in the second row, the fifth write is call
+//! number 1.
 //!
 //! `it` is the fault in progress. In its report, `say` adds evidence as text, `fact` adds it as
 //! data, and `because` explains a problem.
 
-use std::sync::Arc;
+mod loss;
 
+use self::loss::{lose_power, report_loss};
 use super::*;
-use crate::disk::crash::{DiskLoss, LossExtent};
-use crate::disk::{DiskRule, FaultyDisk, SYNC_TIME};
+use crate::disk::crash::LossExtent;
+use crate::disk::{DiskRule, SYNC_TIME};
 use crate::faults::PowerLossOptions;
 use crate::inject::{NodeDisks, call_filter};
 use crate::process::ProcessState;
-use crate::report::{SPOILT_DISK, UNTESTED_DISKS};
-use crate::rng::{FaultRng, stream};
 use crate::schedule::TriggerEvent;
-
-/// The maximum number of lost files that the report names.
-const SHOWN_MAX: usize = 3;
 
 /// The time to wait for the response to the write of `write_during_name_change`. A node that has
 /// not responded by then presumably blocks writes until its snapshot or compaction is done, as it
@@ -106,8 +103,9 @@ pub(super) async fn inject(
 }
 
 /// Lets a client write a *marker*, a key that no later write touches, if the node is held at a
-/// creation, rename or deletion. A write that a node accepts in the middle of a snapshot or a
-/// compaction is the easiest to lose.
+/// creation, rename or deletion. Only the thread that makes this call is held, so the node may
+/// still respond. A write that it accepts in the middle of a snapshot or a compaction is the
+/// easiest to lose.
 async fn write_during_name_change(it: &mut Injection<'_>) {
     if it.plan.after.is_some_and(TriggerEvent::changes_names)
         && let Some(writing) = it.cluster().write_marker()
@@ -115,8 +113,7 @@ async fn write_during_name_change(it: &mut Injection<'_>) {
         let mut writing = tokio::spawn(writing);
         if within(MARKER_WITHIN, &mut writing).await.is_none() {
             // The write is blocked. Let it finish in the background, and await it after the heal.
-            let unfinished_requests = &mut it.reads;
-            unfinished_requests.push(writing);
+            it.pending_requests.push(writing);
         }
     }
 }
@@ -130,13 +127,13 @@ async fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {
 /// Waits for the call at which the power fails, and returns a description of that trigger point.
 async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOptions) -> String {
     let PowerLossOptions { call, ordinal } = options;
+    // Select the calls of this kind, on the files that match the fault's `--file`, if it has one.
     let mut calls = call_filter(&it.plan, call);
     if it.plan.after.is_some_and(TriggerEvent::changes_names) {
-        // The fault's `file` pattern selected the name change. The power fails at the next sync of
-        // any file.
+        // `--file` has selected the name change. The power fails at the next sync of any file.
         calls.file = None;
     }
-    // After so many calls have passed, the next never completes.
+    // Let so many calls pass, and make the next hang. Setting a rule also ends a hold.
     let passing_calls = ordinal - 1;
     for (_, disk) in disks {
         disk.set(DiskRule::Never(passing_calls), calls.clone());
@@ -150,8 +147,9 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
         _ = it.core.until(by) => return format!("no target reached {call} {ordinal}"),
     };
 
-    // With several targets, the other nodes would use a long wait to sync the data that they are
-    // meant to lose. So wait only as long as a sync takes.
+    // Wait at least as long as a sync takes. A node that acknowledges a write without waiting for
+    // its sync then gets its response out. With several targets, wait no longer than that: the
+    // other nodes would use the time to sync the data that they are meant to lose.
     let wait = if disks.len() == 1 {
         TCP_ACKS_WITHIN
     } else {
@@ -166,77 +164,4 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
 
 fn is_down(it: &Injection<'_>, node: Node) -> bool {
     matches!(it.processes().state(node), ProcessState::Exited { .. })
-}
-
-/// Discards the unsynced changes of a node that is down, and returns the loss.
-async fn lose_power(
-    it: &mut Injection<'_>,
-    node: Node,
-    disk: Arc<FaultyDisk>,
-    extent: LossExtent,
-) -> DiskLoss {
-    let untested = |why| DiskLoss {
-        untested: Some(why),
-        ..DiskLoss::default()
-    };
-    if !is_down(it, node) {
-        return untested("it is not down".to_owned());
-    }
-
-    let mut rng = FaultRng(stream(it.seed() ^ u64::from(node), "power-loss"));
-    let loss = tokio::task::spawn_blocking(move || disk.lose_power(extent, &mut rng)).await;
-    let loss = loss.map_err(std::io::Error::from).flatten();
-    loss.unwrap_or_else(|error| {
-        // The harness has failed halfway through changing the node's files.
-        it.fact(SPOILT_DISK, node_name(node).as_str());
-        untested(format!("its files could not be changed: {error}"))
-    })
-}
-
-/// Reports the loss of one node, and returns whether its disk was tested. A node that had synced
-/// everything has passed that test.
-fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
-    let mut lost = Vec::new();
-    for data in &loss.data {
-        lost.push(format!(
-            "{} lost {} of {} bytes",
-            data.file.display(),
-            data.bytes,
-            data.of
-        ));
-    }
-    lost.extend(
-        loss.gone
-            .iter()
-            .map(|file| format!("{} is gone", file.display())),
-    );
-    lost.extend(
-        loss.back
-            .iter()
-            .map(|file| format!("the earlier {} is back", file.display())),
-    );
-
-    let (shown, others) = lost.split_at(lost.len().min(SHOWN_MAX));
-    match (shown.len(), others.len()) {
-        (0, _) if loss.untested.is_some() => {}
-        (0, _) => it.say(format!("{name}: no unsynced write was seen")),
-        (_, 0) => it.say(format!("{name}: {}", shown.join(", "))),
-        (_, more) => it.say(format!("{name}: {}, and {more} more", shown.join(", "))),
-    }
-    let all = lost.iter().map(|text| Value::from(&**text)).collect();
-    it.fact(&format!("{name}_lost"), Value::List(all));
-
-    let Some(why) = loss.untested else {
-        return true;
-    };
-    let how_far = if lost.is_empty() {
-        "not"
-    } else {
-        "only partly"
-    };
-    let why = format!("the disk of {name} was {how_far} tested: {why}");
-    it.because(&why);
-    it.fact(UNTESTED_DISKS, Value::List(vec![Value::Text(why)]));
-    // A partial test counts if something was lost.
-    !lost.is_empty()
 }

@@ -10,9 +10,8 @@
 //! | `Reset` | is lost: connections are reset, and whole messages are dropped |
 //! | `Mute`, `Deaf` | is lost; these cut only the links from a target, or only those to it |
 //!
-//! The fault `held-links` is not a cut. It delays single connections now and then. `LinkHolds`
-//! and the gate's methods on *holds* belong to that fault. In contrast, the counters of *held*
-//! bytes and streams, and `ByteLedger::hold`, are about data that a cut has stopped.
+//! The fault `held-links` is not a cut, but *stalls* single connections now and then. The gate also
+//! keeps the state of that fault.
 //!
 //! Cuts are counted, so several faults can cut the same link and heal it separately. The counts are
 //! in a `watch` channel, which has a read-write lock. [`LinkGate::pass`] holds the read lock while
@@ -20,7 +19,6 @@
 //! returns.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -38,7 +36,7 @@ use crate::vocabulary::Cut;
 /// The time that a healthy node may take to read its data.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The cuts, holds and counters that all connections of one link share.
+/// The cuts, stalls and counters that all connections of one link share.
 #[derive(Debug)]
 pub(super) struct LinkGate {
     pub cuts: watch::Sender<CutCounts>,
@@ -48,8 +46,8 @@ pub(super) struct LinkGate {
     pub probes: Mutex<HashMap<u16, oneshot::Sender<Probe>>>,
     /// Present if the link carries whole messages instead of a stream of bytes.
     pub messages: Option<MessageLink>,
-    pub holds: watch::Sender<LinkHolds>,
-    hold_rng: Mutex<ChaCha8Rng>,
+    pub stalls: watch::Sender<LinkHolds>,
+    stall_rng: Mutex<ChaCha8Rng>,
     /// The time at which data last came from the node that connects. This and the next field are
     /// for the step `await send`, which waits until a node has sent something to a peer.
     pub last_request: Mutex<Option<Instant>>,
@@ -72,7 +70,9 @@ pub(in crate::mechanisms) struct CutCounts {
 }
 
 impl CutCounts {
-    /// Returns the strongest active cut, if any.
+    /// Returns the cut that decides what happens to data, if any. A reset ends the connection, and
+    /// so leaves nothing to wait. And data that waits does not get as far as a cut that would drop
+    /// it.
     pub fn strongest(&self) -> Option<Cut> {
         match (self.resets, self.stops, self.mutes) {
             (1.., ..) => Some(Cut::Reset),
@@ -117,9 +117,9 @@ impl LinkGate {
             counters: watch::Sender::default(),
             probes: Mutex::default(),
             messages,
-            holds: watch::Sender::default(),
+            stalls: watch::Sender::default(),
             // The link's name makes the random stream differ from link to link.
-            hold_rng: Mutex::new(stream(0, &link.to_string())),
+            stall_rng: Mutex::new(stream(0, &link.to_string())),
             last_request: Mutex::default(),
             last_response: Mutex::default(),
         }
@@ -133,24 +133,24 @@ impl LinkGate {
         }
     }
 
-    /// Returns the time until which the next data of a stream must wait, if the link holds it.
-    pub fn decide_hold(&self, stream: &mut StreamHold) -> Option<Instant> {
+    /// Returns the time until which the next data of a stream must wait, if the stream stalls.
+    pub fn decide_stall(&self, stream: &mut StreamHold) -> Option<Instant> {
         let mut end = None;
         // `send_if_modified` only serves to get mutable access here.
-        self.holds.send_if_modified(|holds| {
-            end = holds.decide(stream, Instant::now(), &mut self.hold_rng.lock());
+        self.stalls.send_if_modified(|stalls| {
+            end = stalls.decide(stream, Instant::now(), &mut self.stall_rng.lock());
             // Notify nobody. Streams watch this channel only for the heal of the fault.
             false
         });
         end
     }
 
-    /// Waits until a hold ends, or its fault is healed.
-    pub async fn await_release(&self, end: Instant) {
-        let mut holds = self.holds.subscribe();
+    /// Waits until a stall ends, or its fault is healed.
+    pub async fn await_end_of_stall(&self, end: Instant) {
+        let mut stalls = self.stalls.subscribe();
         tokio::select! {
             () = sleep_until(end.into()) => {}
-            _ = holds.wait_for(|holds| !holds.is_on()) => {}
+            _ = stalls.wait_for(|stalls| !stalls.is_on()) => {}
         }
     }
 
@@ -188,8 +188,8 @@ impl LinkGate {
         probes.remove(&port).filter(|answer| !answer.is_closed())
     }
 
-    /// After a heal, waits up to `limit` for the stopped data to be released, and then briefly for
-    /// the node to read it.
+    /// After a heal, waits up to `limit` for the data that the cut has stopped (`bytes_held_now`),
+    /// and then briefly for the node to read it (`bytes_blocked_now`).
     pub async fn settled(&self, limit: Duration) -> DrainResult {
         let mut counters = self.counters.subscribe();
         let released = async {
@@ -212,78 +212,5 @@ impl LinkGate {
         }
         let bytes = self.counters.borrow().bytes_blocked_now;
         DrainResult::WaitsForNode { bytes }
-    }
-}
-
-/// One buffer's share of the link's counts of waiting bytes. The bytes no longer count once this is
-/// dropped.
-#[derive(Debug)]
-pub(super) struct ByteLedger {
-    gate: Arc<LinkGate>,
-    /// The bytes that wait for a heal.
-    held: u64,
-    /// The bytes that wait for the receiver to read.
-    blocked: u64,
-    /// True if the stream waits for a heal, even without data.
-    is_stopped: bool,
-}
-
-impl ByteLedger {
-    pub fn new(gate: &Arc<LinkGate>) -> Self {
-        ByteLedger {
-            gate: Arc::clone(gate),
-            held: 0,
-            blocked: 0,
-            is_stopped: false,
-        }
-    }
-
-    /// Records that a cut stops this buffer. `bytes` is the total in the buffer, not an increment.
-    pub fn hold(&mut self, bytes: usize) {
-        let (held, was_held) = (bytes as u64, self.held);
-        let is_newly_stopped = !std::mem::replace(&mut self.is_stopped, true);
-        self.set(held, 0, |counters| {
-            counters.streams_held += u64::from(is_newly_stopped);
-            counters.bytes_held += held.saturating_sub(was_held);
-        });
-    }
-
-    /// Records that the link is open, so that the stopped bytes now wait for the receiver.
-    pub fn block(&mut self) {
-        self.is_stopped = false;
-        self.set(0, self.held + self.blocked, |_| {});
-    }
-
-    /// Records that so many bytes have left the buffer.
-    pub fn forward(&mut self, bytes: usize) {
-        self.is_stopped = false;
-        let left = (self.held + self.blocked).saturating_sub(bytes as u64);
-        // The remaining bytes stay in the state that they were in.
-        let (held, blocked) = match self.held {
-            0 => (0, left),
-            _ => (left, 0),
-        };
-        self.set(held, blocked, |counters| {
-            counters.bytes_forwarded += bytes as u64;
-        });
-    }
-
-    /// Replaces this buffer's share of the waiting bytes. `count` updates further counters.
-    fn set(&mut self, held: u64, blocked: u64, count: impl FnOnce(&mut Counters)) {
-        let (was_held, was_blocked) = (self.held, self.blocked);
-        (self.held, self.blocked) = (held, blocked);
-        self.gate.counters.send_if_modified(|counters| {
-            count(counters);
-            counters.bytes_held_now = counters.bytes_held_now - was_held + held;
-            counters.bytes_blocked_now = counters.bytes_blocked_now - was_blocked + blocked;
-            // Notify only if the waiting bytes have changed. No task waits for the other counters.
-            (was_held, was_blocked) != (held, blocked)
-        });
-    }
-}
-
-impl Drop for ByteLedger {
-    fn drop(&mut self) {
-        self.set(0, 0, |_| {});
     }
 }

@@ -9,29 +9,29 @@
 //!                     loss, delay, copies                 cuts
 //! ```
 //!
-//! A cut never stops the sender: its messages are still read. Under `Cut::Hold`, which here also
-//! stands for `Out` and `In`, they wait for the heal. Under any other cut, they are lost.
+//! A cut never stops the sender: its messages are still read. The gate reports every cut under
+//! which data waits for the heal as `Cut::Hold`. Under any other cut, the messages are lost.
+
+mod journal;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::fs::File;
 use std::io::ErrorKind::WouldBlock;
-use std::io::Write;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
-use serde::de::IgnoredAny;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{sleep_until, timeout};
 
+pub use self::journal::MessageLog;
 use super::Link;
-use super::gate::{ByteLedger, LinkGate};
+use super::gate::LinkGate;
+use super::ledger::ByteLedger;
 use crate::mechanisms::holds::StreamHold;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::Cut;
@@ -40,58 +40,6 @@ const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum number of queued messages. Beyond it, the sender has to wait.
 const WAITING_MAX: usize = 10_000;
-
-/// The file with all messages between nodes, one per line.
-#[derive(Debug)]
-pub struct MessageLog {
-    began: Instant,
-    /// The time `began`, as the time since 1970.
-    began_unix: Duration,
-    file: File,
-    seed: u64,
-}
-
-impl MessageLog {
-    /// Creates the file. The seed decides which messages a fault affects.
-    ///
-    /// # Errors
-    ///
-    /// If the file cannot be created.
-    pub fn create(path: &Path, seed: u64) -> std::io::Result<MessageLog> {
-        let (began, unix) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH));
-        Ok(MessageLog {
-            began,
-            began_unix: unix.unwrap_or_default(),
-            file: File::create(path)?,
-            seed,
-        })
-    }
-
-    /// Appends a line of JSON for a message that has arrived or was lost.
-    fn record(&self, link: Link, queued: &QueuedLine, has_arrived: bool) {
-        let ms = |at: Instant| {
-            let since = self.began_unix + at.saturating_duration_since(self.began);
-            since.as_secs_f64() * 1e3
-        };
-        let arrived = match has_arrived {
-            true => format!("{:.3}", ms(Instant::now())),
-            false => "null".to_owned(),
-        };
-        let text = String::from_utf8_lossy(&queued.bytes);
-        // Embed a JSON message as it is, and any other message as a string.
-        let message = match serde_json::from_str::<IgnoredAny>(&text) {
-            Ok(_) => text.trim().to_owned(),
-            Err(_) => serde_json::Value::from(text.trim_end()).to_string(),
-        };
-        let (from, to, sent) = (link.from, link.to, ms(queued.sent));
-        let copy = if queued.is_copy { "\"copy\":true," } else { "" };
-        let line = format!(
-            "{{\"from\":\"n{from}\",\"to\":\"n{to}\",\"sent\":{sent:.3},\"arrived\":{arrived},{copy}\"message\":{message}}}\n"
-        );
-        // A full disk is noticed elsewhere.
-        let _ = (&self.file).write_all(line.as_bytes());
-    }
-}
 
 /// The state of a link that carries whole messages.
 #[derive(Debug)]
@@ -114,6 +62,25 @@ struct QueuedLine {
     bytes: Vec<u8>,
 }
 
+/// The messages of one connection on their way to the receiver.
+struct Relay<'a> {
+    link: &'a MessageLink,
+    gate: &'a Arc<LinkGate>,
+    target: SocketAddr,
+    /// The connection to `target`, once it is dialled.
+    receiver: Option<TcpStream>,
+    /// Counts the waiting bytes for the link. A partition takes these counts as evidence of its
+    /// effect and its heal.
+    ledger: ByteLedger,
+    waiting: BinaryHeap<Reverse<QueuedLine>>,
+    /// The `number` of the latest message.
+    last_number: u64,
+    /// The state of the fault `held-links`, which *stalls* this connection now and then, without
+    /// any cut.
+    stalls: StreamHold,
+    stalled_until: Option<Instant>,
+}
+
 impl MessageLink {
     pub fn new(link: Link, journal: &Arc<MessageLog>) -> Self {
         let seed = journal.seed ^ u64::from(link.from) << 8 ^ u64::from(link.to);
@@ -128,90 +95,98 @@ impl MessageLink {
     /// Carries the messages of one connection to `target`, until the sender has closed it and no
     /// message waits. Each turn of the loop handles the first of these events:
     ///
-    /// 1. A cut that holds the messages ends.
-    /// 2. The next message is due, and no cut holds it. It is delivered or lost.
+    /// 1. A cut that stops the messages ends.
+    /// 2. The next message is due, and no cut stops it. It is delivered or lost.
     /// 3. The sender sends a line, which is queued.
     pub async fn carry(&self, sender: TcpStream, target: SocketAddr, gate: &Arc<LinkGate>) {
         let mut lines = BufReader::new(sender);
         let mut line = Vec::new();
-        let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
-        let mut number = 0;
         let mut is_open = true;
-        // The link counts the bytes that wait for a heal (`hold`), wait for the receiver (`block`),
-        // or have passed (`forward`). A partition takes these counts as evidence of its effect and
-        // its heal.
-        let mut ledger = ByteLedger::new(gate);
-        let mut receiver = None;
-        // The fault `held-links` delays this connection now and then, without any cut.
-        let mut delays = StreamHold::default();
-        let mut delayed_until = None;
+        let mut relay = Relay {
+            link: self,
+            gate,
+            target,
+            receiver: None,
+            ledger: ByteLedger::new(gate),
+            waiting: BinaryHeap::new(),
+            last_number: 0,
+            stalls: StreamHold::default(),
+            stalled_until: None,
+        };
 
-        while is_open || !waiting.is_empty() {
+        while is_open || !relay.waiting.is_empty() {
             // Yield now and then. In a flood, the next message is always ready, and clients would
             // never get their turn.
             tokio::task::coop::consume_budget().await;
 
-            let waits_for_heal = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
+            let waits_for_heal = gate.cut() == Some(Cut::Hold) && !relay.waiting.is_empty();
             if waits_for_heal {
-                ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());
+                relay.note_stopped();
             }
-            let due = waiting.peek().map(|Reverse(it)| it.due);
-            let until_due = async {
-                // Skip the timer for a message that is already due, because it would add a
-                // millisecond.
-                if let Some(due) = due.filter(|due| *due > Instant::now()) {
-                    sleep_until(due.into()).await;
-                }
-                if let Some(end) = delayed_until.filter(|end| *end > Instant::now()) {
-                    gate.await_release(end).await;
-                }
-            };
+            let due = relay.waiting.peek().map(|Reverse(it)| it.due);
+            let until_due = await_due(gate, due, relay.stalled_until);
 
             tokio::select! {
                 biased;
-                () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if waits_for_heal => ledger.block(),
-                () = until_due, if !waits_for_heal && due.is_some() => {
-                    let Some(Reverse(queued)) = waiting.pop() else { continue };
-                    let has_arrived = deliver(&mut receiver, target, gate, &queued.bytes).await;
-                    // This cut began just before the delivery, so keep the message.
-                    if !has_arrived && gate.cut() == Some(Cut::Hold) {
-                        waiting.push(Reverse(queued));
-                        continue;
-                    }
-                    ledger.forward(queued.bytes.len());
-                    if !has_arrived && gate.cut().is_some() {
-                        // Count the lost message as evidence of the cut. `hold` adds it both to the
-                        // link's total of held bytes and to the bytes that wait now. Dropping the
-                        // temporary ledger undoes only the second.
-                        ByteLedger::new(gate).hold(queued.bytes.len());
-                    }
-                    self.journal.record(self.link, &queued, has_arrived);
-                }
+                () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if waits_for_heal => relay.ledger.note_open(),
+                () = until_due, if !waits_for_heal && due.is_some() => relay.deliver_next().await,
                 // A partly read message stays in `line` if another branch is ready first.
-                read = lines.read_until(b'\n', &mut line), if is_open && waiting.len() < WAITING_MAX => {
+                read = lines.read_until(b'\n', &mut line), if is_open && relay.waiting.len() < WAITING_MAX => {
                     is_open = read.is_ok() && line.ends_with(b"\n");
                     let bytes = std::mem::take(&mut line);
                     if is_open {
-                        // Note the time for the step `await send`. All messages come from the node
-                        // that connects, which the gate calls the requesting side.
-                        gate.note_sent(&gate.last_request);
-                        delayed_until = delayed_until.max(gate.decide_hold(&mut delays));
-                        self.enqueue(bytes, &mut number, &mut waiting);
+                        relay.accept(bytes);
                     }
                 }
             }
         }
     }
+}
+
+impl Relay<'_> {
+    /// Counts all waiting messages as stopped by a cut.
+    fn note_stopped(&mut self) {
+        let lengths = self.waiting.iter().map(|Reverse(it)| it.bytes.len());
+        self.ledger.note_stopped(lengths.sum());
+    }
+
+    /// Delivers or loses the message that is due first.
+    async fn deliver_next(&mut self) {
+        let Some(Reverse(queued)) = self.waiting.pop() else {
+            return;
+        };
+        let gate = self.gate;
+        let has_arrived = deliver(&mut self.receiver, self.target, gate, &queued.bytes).await;
+        // This cut began just before the delivery, so keep the message.
+        if !has_arrived && gate.cut() == Some(Cut::Hold) {
+            self.waiting.push(Reverse(queued));
+            return;
+        }
+
+        self.ledger.note_forwarded(queued.bytes.len());
+        if !has_arrived && gate.cut().is_some() {
+            ByteLedger::count_lost(gate, queued.bytes.len());
+        }
+        self.link
+            .journal
+            .record(self.link.link, &queued, has_arrived);
+    }
+
+    /// Takes a message that the sender has just sent.
+    fn accept(&mut self, bytes: Vec<u8>) {
+        // Note the time for the step `await send`. All messages come from the node
+        // that connects, which the gate calls the requesting side.
+        self.gate.note_sent(&self.gate.last_request);
+        let end_of_stall = self.gate.decide_stall(&mut self.stalls);
+        self.stalled_until = self.stalled_until.max(end_of_stall);
+        self.enqueue(bytes);
+    }
 
     /// Decides how often a message arrives and when, and queues each copy.
-    fn enqueue(
-        &self,
-        bytes: Vec<u8>,
-        number: &mut u64,
-        waiting: &mut BinaryHeap<Reverse<QueuedLine>>,
-    ) {
-        let mut rng = self.rng.lock();
-        let (copies, due) = self.netem.lock().decide(bytes.len(), &mut rng);
+    fn enqueue(&mut self, bytes: Vec<u8>) {
+        let link = self.link;
+        let mut rng = link.rng.lock();
+        let (copies, due) = link.netem.lock().decide(bytes.len(), &mut rng);
         let sent = Instant::now();
         let queued = |number, is_copy| QueuedLine {
             due: due.unwrap_or(sent),
@@ -223,12 +198,24 @@ impl MessageLink {
         if copies == 0 {
             // The message is lost. It never enters the queue, so its number does not matter.
             let (lost, has_arrived) = (queued(0, false), false);
-            self.journal.record(self.link, &lost, has_arrived);
+            link.journal.record(link.link, &lost, has_arrived);
         }
         for copy in 0..copies {
-            *number += 1;
-            waiting.push(Reverse(queued(*number, copy > 0)));
+            self.last_number += 1;
+            self.waiting
+                .push(Reverse(queued(self.last_number, copy > 0)));
         }
+    }
+}
+
+/// Waits until a message is due, and any stall of its connection is over.
+async fn await_due(gate: &LinkGate, due: Option<Instant>, stalled_until: Option<Instant>) {
+    // Skip the timer for a message that is already due, because it would add a millisecond.
+    if let Some(due) = due.filter(|due| *due > Instant::now()) {
+        sleep_until(due.into()).await;
+    }
+    if let Some(end) = stalled_until.filter(|end| *end > Instant::now()) {
+        gate.await_end_of_stall(end).await;
     }
 }
 

@@ -15,8 +15,8 @@
 //! Faults such as `delay` and `loss` then work too, on whole messages.
 //!
 //! This file has the public types, and `Links`, which the nemesis controls through the trait
-//! `Network`. The module `proxy` forwards the data, `gate` stops and counts it, `messages` carries
-//! single lines, and `probe` tests a link with a connection of its own.
+//! `Network`. The module `proxy` forwards the data, `gate` stops it, `ledger` counts it, `messages`
+//! carries single lines, and `probe` tests a link with a connection of its own.
 //!
 //! Invariants:
 //!
@@ -44,6 +44,7 @@ use crate::mechanisms::{BoxFuture, Network};
 use crate::vocabulary::{Cut, FaultKind, Node, Strength, node_name};
 
 pub(super) mod gate;
+mod ledger;
 mod messages;
 mod probe;
 mod proxy;
@@ -316,7 +317,7 @@ impl Network for Links {
         for proxy in self.proxies.values() {
             proxy.gate.cuts.send_modify(CutCounts::heal_all);
             // Also end the faults of `treat`: `held-links`, and those on single messages.
-            proxy.gate.holds.send_modify(|holds| holds.set(None));
+            proxy.gate.stalls.send_modify(|holds| holds.set(None));
             if let Some(mut message_faults) = proxy.gate.netem() {
                 message_faults.heal();
             }
@@ -335,7 +336,7 @@ impl Network for Links {
         // `held-links` delays single connections now and then, which any proxy can do. Unlike
         // `Cut::Hold`, it never stops the whole link.
         if kind == FaultKind::HELD_LINKS {
-            gate.holds.send_modify(|holds| holds.set(strength));
+            gate.stalls.send_modify(|holds| holds.set(strength));
             return Ok(());
         }
 
@@ -356,7 +357,7 @@ impl Network for Links {
         let Ok(gate) = self.gate(link) else {
             return 0;
         };
-        let held = gate.holds.borrow().affected;
+        let held = gate.stalls.borrow().affected;
         held + gate.netem().map_or(0, |netem| netem.affected)
     }
 

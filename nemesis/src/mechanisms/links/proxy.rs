@@ -22,7 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tribunal_adapter::fd_exhaustion::track_fds;
 
-use super::gate::{ByteLedger, CutCounts, LinkGate};
+use super::gate::{CutCounts, LinkGate};
+use super::ledger::ByteLedger;
 use super::probe;
 use crate::mechanisms::BoxFuture;
 use crate::mechanisms::holds::StreamHold;
@@ -125,14 +126,14 @@ async fn dial(
     loop {
         if gate.cut().is_some() {
             // Count these bytes as waiting for the heal.
-            early.ledger.hold(early.filled().len());
+            early.ledger.note_stopped(early.filled().len());
             tokio::select! {
                 biased;
                 () = gate.opened() => {}
                 given_up = early.fill(client) => return Err(given_up),
             }
             // From here on, only the node can delay these bytes.
-            early.ledger.block();
+            early.ledger.note_open();
         }
         // A new cut abandons the attempt, and the loop waits again.
         tokio::select! {
@@ -151,7 +152,7 @@ async fn pump(
     gate: &LinkGate,
     last_sent: &Mutex<Option<Instant>>,
 ) -> io::Result<()> {
-    let mut delays = StreamHold::default();
+    let mut stalls = StreamHold::default();
     loop {
         if buffer.filled().is_empty() {
             (buffer.start, buffer.end) = (0, from.read(&mut buffer.bytes).await?);
@@ -161,20 +162,20 @@ async fn pump(
 
             // Note the time for the step `await send`, which waits until a node has sent something.
             gate.note_sent(last_sent);
-            // The fault `held-links` may delay this stream for a while, without any cut. Later data
+            // The fault `held-links` may stall this stream for a while, without any cut. Later data
             // waits in the kernel meanwhile, and so keeps its order.
-            if let Some(end) = gate.decide_hold(&mut delays) {
-                gate.await_release(end).await;
+            if let Some(end) = gate.decide_stall(&mut stalls) {
+                gate.await_end_of_stall(end).await;
             }
         }
 
         match gate.pass(|| to.try_write(buffer.filled())) {
             Some(Ok(written)) => {
                 buffer.start += written;
-                buffer.ledger.forward(written);
+                buffer.ledger.note_forwarded(written);
             }
             Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                buffer.ledger.block();
+                buffer.ledger.note_open();
                 tokio::select! {
                     ready = to.writable() => ready?,
                     () = gate.closed() => {}
@@ -183,7 +184,7 @@ async fn pump(
             Some(Err(error)) => return Err(error),
             // The link is cut, so keep the data until the heal.
             None => {
-                buffer.ledger.hold(buffer.filled().len());
+                buffer.ledger.note_stopped(buffer.filled().len());
                 gate.opened().await;
             }
         }
@@ -199,9 +200,9 @@ struct PumpBuffer {
     bytes: Box<[u8]>,
     start: usize,
     end: usize,
-    /// Tells the link's counters whether this data waits for a heal (`hold`), waits for the
-    /// receiver to read (`block`), or has passed (`forward`). A partition takes those counters as
-    /// evidence of its effect and its heal.
+    /// Tells the link's counters whether this data waits for a heal, waits for the receiver to
+    /// read, or has passed. A partition takes those counters as evidence of its effect and its
+    /// heal.
     ledger: ByteLedger,
 }
 
@@ -228,7 +229,7 @@ impl PumpBuffer {
                 Ok(count) => self.end += count,
                 Err(error) => return error,
             }
-            self.ledger.hold(self.filled().len());
+            self.ledger.note_stopped(self.filled().len());
         }
         // The buffer is full, so stop reading. The kernel then blocks the client.
         pending().await

@@ -121,7 +121,9 @@ impl<'a> Placement<'a> {
             .any(|it| it.disturbs(fault, slot))
             && self.is_visible(slot, fault.fault)
             && (options.budget.is_unlimited()
-                || options.budget.allows(fault, &others, options.nodes, guard))
+                || options
+                    .budget
+                    .has_room_for(fault, &others, options.nodes, guard))
     }
 
     /// Returns whether a fault of this kind and the overlapping faults on links would not hide each

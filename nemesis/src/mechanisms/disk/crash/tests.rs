@@ -33,7 +33,7 @@ fn record(folder: &Path, script: &str) -> Recording {
                 let id = recording.create(0o600);
                 recording.set_names(0, &[(&path, Some(id))]);
             }
-            "write" => recording.write(id.unwrap(), offset(), &pages(words[3])),
+            "write" => recording.add_pages_in_advance(id.unwrap(), offset(), &pages(words[3])),
             "resize" => recording.resize(id.unwrap(), offset()),
             "rename" => recording.set_names(0, &[(&path, None), (&root.join(words[2]), id)]),
             "sync" => recording.sync(id, 0..u64::MAX, began),
@@ -214,7 +214,7 @@ fn either_half_of_a_write_can_arrive_alone_under_posix() {
         let mut recording = recorder.lock();
         let id = recording.find(0, &path).unwrap();
         recording.begin_call(0, "write".into());
-        recording.write(id, 0, b"abcd");
+        recording.add_pages_in_advance(id, 0, b"abcd");
         recording.add_phase_end(0);
     }
     let recording = recorder.finish();

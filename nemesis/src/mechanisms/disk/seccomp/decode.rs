@@ -28,7 +28,7 @@ impl SystemCall {
             _ => return None,
         };
 
-        let path = self.resolved_path(folder_argument)?;
+        let path = self.host_path_nofollow(self.path_after(folder_argument))?;
         let exists = path.symlink_metadata().is_ok();
         let is_change = match action {
             FileAction::Create => !exists,

@@ -5,11 +5,14 @@
 //! 2. `record_and_reply` shows the call to the *recorder*, if the disk has one. The recorder tracks
 //!    the node's changes to its files, to work out which disks a crash can leave.
 //!
-//! One thread receives all notices of a node, so it must never block. If the disk's first decision
-//! is `Wait`, the call moves to a thread of its own, which asks again with one of these phases:
+//! One thread receives all notices of a node, so it must never block. A call that has to wait moves
+//! to a thread of its own. There are three such waits:
 //!
-//! - `Held`: the call is the trigger point of a fault, and waits until that fault is in place.
-//! - `Late`: the disk is slow, and the call waits for its delay.
+//! | stage | the call waits |
+//! |---|---|
+//! | 1 | until a fault is in place, if the call is that fault's trigger point (`Held`) |
+//! | 1 | for its delay, if a fault has made the disk slow (`Late`) |
+//! | 2 | for as long as a real disk would take, if it is a sync under `tribunal crashes` |
 
 use std::collections::BTreeMap;
 use std::thread::{self, Scope};
@@ -21,7 +24,7 @@ use super::recorded::NodeCall;
 use super::system_call::SystemCall;
 use super::{NotifyFd, SeccompServer};
 use crate::disk::calls::FileCall;
-use crate::disk::{CallPhase, CallReply, FaultyDisk};
+use crate::disk::{CallReply, FaultyDisk, WaitCause};
 
 /// Serves the intercepted calls of one node.
 struct Dispatcher<'a> {
@@ -63,9 +66,10 @@ impl Dispatcher<'_> {
         if let Some(reply) = self.take_missed_reply(call) {
             return self.reply(&notice, reply);
         }
-        // Writes through io_uring or Linux AIO cannot be intercepted. So the disk may refuse to set
-        // them up, which makes most programs use plain calls. A refusal is safe for an *optional*
-        // ring, whose program is known to do that.
+        // Writes through io_uring or Linux AIO cannot be intercepted, so the disk may refuse to set
+        // them up. A ring is *optional* if the process has loaded libuv, which then uses plain
+        // calls. Any other program may not start after a refusal, which the disk takes into
+        // account.
         if [libc::SYS_io_uring_setup, libc::SYS_io_setup].contains(&call.number) {
             return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
         }
@@ -75,18 +79,16 @@ impl Dispatcher<'_> {
         }
 
         let file_call = call.decode(&disk.data);
-        // A creation, rename or deletion can be a trigger point, but never fails or is delayed, so
-        // it has its own check. `answer` decides on syncs, writes and reads.
+        // A creation, rename or deletion can be a trigger point, but never fails or comes late.
+        // `answer` decides on syncs, writes and reads.
         let decision = match (call.decode_name_change(), file_call) {
-            (Some(change), _) if disk.count_and_hold(&change) => CallReply::Wait(CallPhase::Held),
+            (Some(change), _) if disk.count_and_hold(&change) => CallReply::Wait(WaitCause::Held),
             (_, FileCall::Other) => CallReply::Continue,
-            _ => disk.answer(file_call, CallPhase::First),
+            _ => disk.answer(file_call),
         };
-        if let CallReply::Wait(phase) = decision {
-            // In this phase, `answer` blocks until the wait is over, and then gives the final
-            // decision.
+        if let CallReply::Wait(cause) = decision {
             threads.spawn(move || {
-                self.record_and_reply(notice, disk.answer(file_call, phase), threads)
+                self.record_and_reply(notice, disk.answer_after_wait(file_call, cause), threads)
             });
         } else {
             self.record_and_reply(notice, decision, threads);
@@ -110,36 +112,31 @@ impl Dispatcher<'_> {
         }
 
         let mut recorded_call = NodeCall::new(call, recorded.node, recorder);
-        let reply = match (decision, call.sync_scope()) {
-            // The call is no sync. The recorder needs its result, which seccomp does not show. So
-            // the recorder performs writes, renames and the like itself, and their result becomes
-            // the reply. Any other call continues to the kernel.
-            (CallReply::Continue, None) => recorded_call.record().unwrap_or(decision),
-            // The call is a sync of the files in `scope`.
-            (CallReply::Continue, Some(scope)) => {
+        let reply = match call.sync_scope() {
+            None => record_other_than_sync(&mut recorded_call, decision),
+            Some(scope) if decision == CallReply::Continue => {
+                // The sync either continues to the kernel, or gets a faked success to save time.
                 let reply = recorded_call.reply_to_sync(&scope, recorder);
-                // A delayed sync waits in its own thread, so that other calls can go on.
                 if let Some(slow_sync) = recorded_call.record_sync(scope) {
                     threads.spawn(move || {
                         slow_sync.finish_later(recorder, recorded.node);
                         self.reply(&notice, reply);
                     });
+                    // Only appends and undo logs need `end`, and an undo log delays no sync.
                     return;
                 }
                 reply
             }
-            (CallReply::Fail(_), Some(scope)) => {
-                recorded_call.record_failed_sync(&scope);
+            Some(scope) => {
+                // A sync that hangs has no effect. One that fails makes Linux drop dirty pages.
+                if matches!(decision, CallReply::Fail(_)) {
+                    recorded_call.record_failed_sync(&scope);
+                }
                 decision
             }
-            // The call gets no reply, because the power fails during it. So a write may be torn.
-            (CallReply::Hang, None) => {
-                recorded_call.record_torn_write();
-                decision
-            }
-            _ => decision,
         };
         self.reply(&notice, reply);
+        // Do the work that need not delay the reply, and unlock the recording.
         recorded_call.end();
     }
 
@@ -167,5 +164,21 @@ impl Dispatcher<'_> {
         let is_repeated =
             earlier.number == call.number && earlier.arguments[..3] == call.arguments[..3];
         is_repeated.then_some(reply)
+    }
+}
+
+/// Records a call that is no sync, as the faults have decided it, and returns its reply.
+fn record_other_than_sync(call: &mut NodeCall<'_>, decision: CallReply) -> CallReply {
+    match decision {
+        // The recorder needs the call's result, which seccomp does not show. So it performs writes,
+        // renames and the like itself, and their result becomes the reply.
+        CallReply::Continue => call.record(),
+        // The call gets no reply, because the power fails during it. So a write may be torn.
+        CallReply::Hang => {
+            call.record_torn_write();
+            decision
+        }
+        // A call that a fault fails has changed nothing.
+        _ => decision,
     }
 }

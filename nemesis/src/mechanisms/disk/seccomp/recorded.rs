@@ -1,7 +1,6 @@
 //! Translates a node's intercepted system calls for a [`CallRecorder`], whose recording shows which
 //! disks a crash can leave. `tribunal crashes` keeps a full recording. The fault `power-loss` keeps
-//! only an undo log of the unsynced changes. For that log, `back_up_from` saves the data that a
-//! call is about to destroy.
+//! only an undo log of the unsynced changes.
 //!
 //! A seccomp notice comes before its call, and nothing reports the result. So calls are recorded in
 //! three ways:
@@ -17,11 +16,7 @@
 //! file that differs, and an undo log counts that file as synced.
 //!
 //! Each intercepted call becomes a `NodeCall`. `record` dispatches it, and `end` follows the reply.
-//! This file handles opens, truncations and mappings. The child modules handle the rest.
-//!
-//! In a container, a file of the image enters the data folder only when the overlay *copies it up*,
-//! at its first change. No call shows that, so `copy_up` forces it early, and `adopt_copies` adds
-//! the file to the recording.
+//! The child modules handle each kind of call, except for the last row, which is here.
 //!
 //! Most functions here return an `Option` only to stop early with `?`: if the file is not in the
 //! data folder, or the caller has died, there is nothing to record.
@@ -30,26 +25,25 @@ mod attributes;
 mod caller;
 mod layers;
 mod names;
+mod opens;
 mod synced_files;
 mod writes;
 
 use std::fs::{self, File};
-use std::io;
-use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::libc::*;
 use parking_lot::MutexGuard;
 
 use self::writes::GrowingFile;
-use super::filter::{SYNCS_AT_ONCE, Uses, WatchedCall};
+use super::filter::{Uses, WatchedCall};
 use super::syncs::SyncScope;
-use super::system_call::{CWD, ON_NAMES, PARTS_MAX, SystemCall, proc_field};
+use super::system_call::{ON_NAMES, PathArgument, SystemCall, proc_field};
 use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::crash::{CallRecorder, InodeId, Recording, is_whiteout_at};
 use crate::disk::{CallReply, SYNC_TIME};
@@ -127,6 +121,7 @@ impl NodeCall<'_> {
         if let Some(file) = &self.growing {
             file.await_size();
         }
+        // An undo log frees the changes that have become durable, if that is due.
         self.recording.limit_memory();
     }
 
@@ -149,59 +144,68 @@ impl NodeCall<'_> {
         self.recording.begin_call(self.node, text);
     }
 
-    /// Records any call but a sync. Returns a reply if the harness has performed or refused the
-    /// call. With `None`, the call continues to the kernel, whether or not it was recorded.
-    pub fn record(&mut self) -> Option<CallReply> {
+    /// Records any call but a sync. Returns the call's result if the harness has performed or
+    /// refused it, and otherwise `Continue`, which leaves the call to the kernel.
+    pub fn record(&mut self) -> CallReply {
         let call = self.call;
-        let file = call.file(0);
         // No recording is in progress.
         if self.recording.is_idle() {
-            return None;
+            return CallReply::Continue;
         }
+
         let on_names = ON_NAMES.iter().find(|(number, ..)| *number == call.number);
         if let Some((_, verb, folders)) = on_names {
-            return self.change_names(verb, folders);
+            return self
+                .change_names(verb, folders)
+                .unwrap_or(CallReply::Continue);
         }
         if attributes::CALLS.contains(&call.number) {
-            return self.change_attribute();
+            return self.change_attribute().unwrap_or(CallReply::Continue);
         }
 
         match call.number {
-            SYS_truncate => {
-                let (path_argument, size) = (0, call.arguments[1]);
-                self.copy_up(CWD, path_argument);
-                let path = call.path_in(CWD, path_argument).canonicalize().ok()?;
-                let id = self.recording.find(self.node, &path)?;
-                self.recording.back_up_from(id, &path, size);
-                self.resize(id, &path, size);
-            }
-            SYS_ftruncate => self.resize_open(call.arguments[1])?,
-            SYS_fallocate if call.only_allocates() => {
-                let [_, mode, offset, length, ..] = call.arguments;
-                let end = offset.checked_add(length)?;
-                // Only mode 0 extends the file. `FALLOC_FL_KEEP_SIZE` just reserves space.
-                if mode == 0 && end > file.metadata()?.len() {
-                    self.resize_open(end)?;
-                }
-            }
-            SYS_openat | SYS_openat2 => self.open()?,
             SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 => {
-                return self.write();
+                self.write().unwrap_or(CallReply::Continue)
             }
-            SYS_sendfile | SYS_copy_file_range | SYS_splice => self.copy()?,
-            SYS_sync_file_range => drop(self.recording.notes.insert(NOT_A_SYNC_NOTE, file.path())),
             // A read-only mapping changes nothing.
-            SYS_mmap if call.maps_read_only() => {}
+            SYS_mmap if call.maps_read_only() => CallReply::Continue,
             // Only persistent memory supports `MAP_SYNC` (`man 2 mmap`), but InnoDB tries it for
             // its log. The harness would not see the kernel's refusal, and would watch the log
             // until the end, which slows every call. So give that refusal here.
-            SYS_mmap if call.maps_with_sync() => {
-                return Some(CallReply::Fail(EOPNOTSUPP));
+            SYS_mmap if call.maps_with_sync() => CallReply::Fail(EOPNOTSUPP),
+            _ => {
+                self.record_in_advance();
+                CallReply::Continue
+            }
+        }
+    }
+
+    /// Records a call that the node will make itself.
+    fn record_in_advance(&mut self) {
+        match self.call.number {
+            SYS_truncate => _ = self.truncate_path(),
+            SYS_ftruncate => _ = self.resize_open(self.call.arguments[1]),
+            SYS_fallocate if self.call.only_allocates() => _ = self.allocate(),
+            SYS_openat | SYS_openat2 => _ = self.open(),
+            SYS_sendfile | SYS_copy_file_range | SYS_splice => _ = self.copy(),
+            SYS_sync_file_range => {
+                let path = self.call.file(0).path();
+                self.recording.notes.insert(NOT_A_SYNC_NOTE, path);
             }
             // The remaining calls do not show their data, so watch the file for changes.
-            _ => drop(self.watch_target()?),
+            _ => _ = self.watch_target(),
         }
-        None
+    }
+
+    /// Lets the kernel copy into a file. The call does not show the data, so the file is watched.
+    fn copy(&mut self) -> Option<()> {
+        let id = self.watch_target()?;
+        let (flags, _) = self.call.target().flags_and_position()?;
+        // With this flag, the copy also syncs its data.
+        if flags & O_DSYNC != 0 {
+            self.recording.begin_synced_copy(id, self.call.thread);
+        }
+        Some(())
     }
 
     /// Compares the file that the call changes with the recording from now on.
@@ -212,64 +216,10 @@ impl NodeCall<'_> {
         self.recording
             .watch(self.node, id, name, &target.proc_link())?;
         if self.call.number == SYS_mmap {
+            // The watch must last for as long as this process has the file mapped.
             self.recording.note_mapping(id, self.call.whole_process());
         }
         Some(id)
-    }
-
-    /// Records a new size for the file of the descriptor in the first argument.
-    fn resize_open(&mut self, size: u64) -> Option<()> {
-        let file = self.call.file(0);
-        let id = self.find_open()?;
-        // The kernel refuses a read-only descriptor and a negative size.
-        let (flags, _) = file.flags_and_position()?;
-        let is_writable = flags & O_ACCMODE != O_RDONLY;
-        if is_writable && size as i64 >= 0 {
-            self.recording.back_up_from(id, &file.proc_link(), size);
-            self.resize(id, &file.path()?, size);
-        }
-        Some(())
-    }
-
-    fn resize(&mut self, id: InodeId, path: &Path, size: u64) {
-        self.begin(format!("set the size of {} to {size}", self.name(path)));
-        self.recording.resize(id, size);
-    }
-
-    /// Records an open that creates or truncates a file.
-    fn open(&mut self) -> Option<()> {
-        let flags = self.call.open_flags()?;
-        let mode = self.call.open_mode()?;
-        let folder_argument = 0;
-        let path = self.call.followed_path(folder_argument)?;
-        let (folder_descriptor, path_argument) = (self.call.arguments[folder_argument], 1);
-        self.copy_up(folder_descriptor, path_argument);
-        let name = self.recording.name_of(self.node, &path)?.display();
-        // Add the file to the recording if it has come from an image or from outside the node.
-        self.recording.adopt_copies(self.node, &path);
-
-        // An overlay marks a deleted file of the image with a special file, a whiteout.
-        let is_deleted = is_whiteout_at(&path);
-        // The call creates a file only if the name is free and its folder exists.
-        let is_free = is_deleted || (!path.exists() && path.parent().is_some_and(Path::exists));
-        let existing = self.recording.find(self.node, &path);
-        match existing.filter(|_| !is_deleted) {
-            None if flags & O_CREAT != 0 && is_free => {
-                let mode = mode & 0o777 & !self.call.umask()?;
-                self.begin(format!("create {name}"));
-                let id = self.recording.create(mode);
-                self.recording.set_owner(id, self.call.owner());
-                self.recording.set_names(self.node, &[(&path, Some(id))]);
-            }
-            // With `O_EXCL`, opening an existing file fails and truncates nothing.
-            Some(id) if flags & (O_TRUNC | O_EXCL) == O_TRUNC && self.recording.size(id) > 0 => {
-                self.recording.back_up_from(id, &path, 0);
-                self.begin(format!("truncate {name}"));
-                self.recording.resize(id, 0);
-            }
-            _ => {}
-        }
-        Some(())
     }
 }
 

@@ -2,21 +2,15 @@
 //!
 //! The harness cannot use a path as the node wrote it. A relative path starts at a folder
 //! descriptor of the node. And a container sees its files at other paths than the harness does, so
-//! a `ContainerView` must translate them (`view.outside`). These methods return a path argument:
+//! a `ContainerView` must translate them (`view.outside`). These methods resolve a `PathArgument`:
 //!
 //! | method | as seen by | symbolic links |
 //! |---|---|---|
-//! | `resolved_path` | the harness | followed except at the end, as in `rename` |
-//! | `followed_path` | the harness | all followed, as in `open` |
-//! | `path_in` | the harness | followed only in a container |
-//! | `resolved_in_container` | the container | followed except at the end |
-//! | `in_container` | the container | not followed |
-//!
-//! For example, `renameat(3, "a", 4, "b")` has two paths, each right after the descriptor of the
-//! folder at which it starts. A `folder_argument` is the position of such a descriptor, so
-//! `resolved_path(0)` gives `a` and `resolved_path(2)` gives `b`. `path_in` and `in_container` take
-//! the descriptor's value and the path's position instead, so they also work for calls without a
-//! descriptor, such as `truncate`.
+//! | `host_path_follow` | the harness | all followed, as in `open` |
+//! | `host_path_nofollow` | the harness | followed except at the end, as in `rename` |
+//! | `host_path_to_open` | the harness | left for the kernel to follow, where it can |
+//! | `container_path_nofollow` | the container | followed except at the end |
+//! | `container_path_as_written` | the container | not followed |
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -79,6 +73,25 @@ pub(super) struct SystemCall {
     pub arguments: Arguments,
 }
 
+/// A path among the arguments of a call, with the folder at which it starts if it is relative.
+#[derive(Clone, Copy)]
+pub(super) struct PathArgument {
+    /// The descriptor of the folder, or `CWD`.
+    folder_descriptor: u64,
+    /// The position of the path among the arguments.
+    position: usize,
+}
+
+impl PathArgument {
+    /// Returns the path at this position, for a call without a folder, such as `truncate`.
+    pub fn in_working_directory(position: usize) -> PathArgument {
+        PathArgument {
+            folder_descriptor: CWD,
+            position,
+        }
+    }
+}
+
 impl SystemCall {
     pub fn of(notice: &libc::seccomp_notif) -> SystemCall {
         let mut number = c_long::from(notice.data.nr);
@@ -135,53 +148,62 @@ impl SystemCall {
         }
     }
 
-    /// Returns the path in an argument. A relative path starts at `folder_descriptor`.
-    pub fn path_in(self, folder_descriptor: u64, argument: usize) -> PathBuf {
-        match self.in_container(folder_descriptor, argument) {
-            Some((view, path)) => view.outside(&view.resolve(&path)),
-            None => self.unresolved_path(folder_descriptor, argument),
+    /// Returns the path that follows the folder's descriptor at this position. In
+    /// `renameat(3, "a", 4, "b")`, position 0 gives `a`, and position 2 gives `b`.
+    pub fn path_after(self, folder_position: usize) -> PathArgument {
+        PathArgument {
+            folder_descriptor: self.arguments[folder_position],
+            position: folder_position + 1,
         }
     }
 
-    /// Returns the resolved path that follows `folder_argument`. A symbolic link at the end of the
-    /// path is not followed.
-    pub fn resolved_path(self, folder_argument: usize) -> Option<PathBuf> {
-        if let Some((view, path)) = self.resolved_in_container(folder_argument) {
+    /// Returns a path with which the harness can open the file. The kernel then follows its links.
+    /// Only a container's links are followed here, because they must start at the container's root.
+    pub fn host_path_to_open(self, argument: PathArgument) -> PathBuf {
+        match self.container_path_as_written(argument) {
+            Some((view, path)) => view.outside(&view.resolve(&path)),
+            None => self.path_through_proc(argument),
+        }
+    }
+
+    pub fn host_path_nofollow(self, argument: PathArgument) -> Option<PathBuf> {
+        if let Some((view, path)) = self.container_path_nofollow(argument) {
             return Some(view.outside(&path));
         }
-        let path = self.unresolved_path(self.arguments[folder_argument], folder_argument + 1);
+        let path = self.path_through_proc(argument);
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     }
 
-    /// Like `resolved_path`, but follows a symbolic link at the end if it leads to a file.
-    pub fn followed_path(self, folder_argument: usize) -> Option<PathBuf> {
-        let folder_descriptor = self.arguments[folder_argument];
-        if let Some((view, path)) = self.in_container(folder_descriptor, folder_argument + 1) {
+    /// Like `host_path_nofollow`, but follows a symbolic link at the end if it leads to a file.
+    pub fn host_path_follow(self, argument: PathArgument) -> Option<PathBuf> {
+        if let Some((view, path)) = self.container_path_as_written(argument) {
             return Some(view.outside(&view.resolve(&path)));
         }
-        let path = self.resolved_path(folder_argument)?;
+        let path = self.host_path_nofollow(argument)?;
         Some(path.canonicalize().unwrap_or(path))
     }
 
-    /// Like [`SystemCall::resolved_path`], but returns the path as the container of the process
-    /// sees it.
-    pub fn resolved_in_container(self, folder_argument: usize) -> Option<(ContainerView, PathBuf)> {
-        let folder_descriptor = self.arguments[folder_argument];
-        let (view, path) = self.in_container(folder_descriptor, folder_argument + 1)?;
+    pub fn container_path_nofollow(
+        self,
+        argument: PathArgument,
+    ) -> Option<(ContainerView, PathBuf)> {
+        let (view, path) = self.container_path_as_written(argument)?;
         let resolved = view.resolve(path.parent()?).join(path.file_name()?);
         Some((view, resolved))
     }
 
     /// Returns the container of the process, and the absolute path of an argument inside it.
-    /// Returns `None` outside a container. Also returns `None` for a path that stands for a
-    /// descriptor: an empty one (`AT_EMPTY_PATH`), or one such as `/proc/self/fd/3`.
-    pub fn in_container(
+    /// Returns `None` outside a container.
+    ///
+    /// Also returns `None` for a path that stands for a descriptor: an empty one (`AT_EMPTY_PATH`),
+    /// or one such as `/proc/self/fd/3`. The `host_*` methods then use the descriptor's link in
+    /// `/proc`, which leads to the open file even if that is in a container.
+    pub fn container_path_as_written(
         self,
-        folder_descriptor: u64,
-        argument: usize,
+        argument: PathArgument,
     ) -> Option<(ContainerView, PathBuf)> {
         let view = ContainerView::of(self.thread)?;
-        let path = self.read_path(argument);
+        let path = self.read_path(argument.position);
         if path.as_os_str().is_empty() || self.rewrite_self_link(&path).is_some() {
             return None;
         }
@@ -189,15 +211,15 @@ impl SystemCall {
         if path.is_absolute() {
             return Some((view, path));
         }
-        let folder = fs::read_link(self.folder_link(folder_descriptor)).ok()?;
+        let folder = fs::read_link(self.folder_link(argument.folder_descriptor)).ok()?;
         Some((view, folder.join(path)))
     }
 
     /// Returns the path in an argument, joined to its folder in `/proc`, with no link resolved.
-    fn unresolved_path(self, folder_descriptor: u64, argument: usize) -> PathBuf {
+    fn path_through_proc(self, argument: PathArgument) -> PathBuf {
         let path = self
-            .folder_link(folder_descriptor)
-            .join(self.read_path(argument));
+            .folder_link(argument.folder_descriptor)
+            .join(self.read_path(argument.position));
         self.rewrite_self_link(&path).unwrap_or(path)
     }
 

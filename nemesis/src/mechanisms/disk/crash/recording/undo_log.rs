@@ -10,35 +10,24 @@
 //! ```
 //!
 //! `first` and `latest` are in-memory copies of the data folder. They have every name and size, but
-//! only the pages that a call overwrites, cuts off or deletes. Those are *backed up* just before
-//! the call. No power loss can change any other page, so it stays in the real file. For example:
-//!
-//! 1. The node is about to overwrite page 2 of `db`. `back_up` reads that page into both copies.
-//! 2. The write becomes a step, and changes `latest`. A power loss could now restore the page from
-//!    `first`.
-//! 3. The node syncs `db`. A later clean-up (`write_back.rs`) applies the step to `first`, and
-//!    frees the step and the page.
+//! only the pages that a call overwrites, cuts off or deletes. These pages are *backed up* just
+//! before the call (`backups.rs`). Once a sync has made a step durable, a clean-up applies it to
+//! `first`, and frees it (`write_back.rs`).
 //!
 //! A change that cannot be undone *counts as synced*, so a power loss keeps it. That can hide a
 //! bug, but never causes a false alarm, because a real kernel may also write any change back at
 //! once.
 //!
-//! A *watched* file changes without calls, as a mapped file does, so its steps are found by
-//! comparing it with `latest`.
-//!
-//! The full recording of `tribunal crashes` gets the same calls. The methods that prepare for a
-//! call, such as `refresh` and `back_up`, do nothing there.
+//! This file opens and closes the log, and notes the two calls that end badly: a failed sync, and a
+//! write during which the power fails.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
 use std::mem::take;
-use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::{Recording, RecordingStage};
 use crate::disk::calls::PAGE;
-use crate::disk::crash::image::{Change, InodeId, Page, read_pages};
+use crate::disk::crash::image::{Change, InodeId};
 
 /// The maximum number of bytes of a file that are read at once. The node waits in the meantime, for
 /// about 20 ms.
@@ -50,24 +39,25 @@ pub(super) const ONLY_NODE: usize = 0;
 /// The fields that an undo log has in addition to those of every `Recording`.
 #[derive(Debug, Default)]
 pub(crate) struct UndoLog {
-    /// The numbers of the backed-up pages, for each file that calls have changed.
+    /// The numbers of the backed-up pages. A file has an entry, which may be empty, once the log
+    /// follows its size.
     pub(super) backed_up: BTreeMap<InodeId, BTreeSet<u64>>,
     /// The pages that count as clean after a failed sync, although the disk lacks them.
     pub(super) dropped: BTreeSet<(InodeId, u64)>,
-    /// The files whose former content could not be backed up. The current call cannot be undone
-    /// without that content, so these files must count as synced.
+    /// The files for which the backup of the current call has failed. They count as synced as soon
+    /// as that call is recorded, which empties this list.
     pub(super) without_backup: Vec<InodeId>,
-    /// The name of a watched file that was too large to compare. Its changes are unknown, so a
-    /// power loss leaves it whole, and reports that.
+    /// The name of a mapped or copied file that was too large to search for changes. It has counted
+    /// as synced. The name is kept only so that a power loss can report the file as untested.
     pub(super) too_large: Option<String>,
     pub(super) torn: Option<TornWrite>,
     /// True if the node has ever changed its data folder.
     pub(super) has_changes: bool,
-    /// The number of backed-up pages outside watched files, for the limit on memory.
+    /// The number of backed-up pages that a clean-up could free, for the limit on memory.
     pub(super) pages_held: usize,
 
-    // `limit_memory` has three clean-ups. Each is due when a count has grown enough since that
-    // clean-up last ran, so these fields keep the counts from then.
+    // Each clean-up in `write_back.rs` is due when a count has grown enough since that clean-up
+    // last ran. These fields keep the counts from then.
     pub(super) steps_after_write_back: usize,
     pub(super) watched_after_clean_up: usize,
     pub(super) files_after_clean_up: usize,
@@ -79,13 +69,6 @@ pub(super) struct TornWrite {
     pub id: InodeId,
     pub offset: u64,
     pub bytes: Vec<u8>,
-}
-
-/// Returns whether the part of a file after `from` is small enough to read at once. Holes cost
-/// nothing.
-pub(super) fn is_small(file: &File, from: u64) -> bool {
-    let about = file.metadata();
-    about.is_ok_and(|it| it.len().saturating_sub(from).min(it.blocks() * 512) <= READ_MAX)
 }
 
 impl Recording {
@@ -103,6 +86,7 @@ impl Recording {
     }
 
     pub(super) fn undo_log(&mut self) -> &mut UndoLog {
+        // The public API calls an undo log an account, as in `FaultyDisk::without_account`.
         self.undo_log.as_mut().expect("only accounts get here")
     }
 
@@ -160,100 +144,12 @@ impl Recording {
         changes.any(|it| !matches!(it, Change::Sync { .. })) || self.undo_log().has_changes
     }
 
-    /// Catches up with changes to a file that no call has shown, before a call changes the file.
-    pub(crate) fn refresh(&mut self, id: InodeId, path: &Path) {
-        let Some(undo_log) = &mut self.undo_log else {
-            return;
-        };
-        // No call has changed this file yet, so take its size from the real file.
-        if !undo_log.backed_up.contains_key(&id)
-            && let Ok(about) = fs::metadata(path)
-        {
-            undo_log.backed_up.insert(id, BTreeSet::new());
-            self.first.inodes[id].size = about.len();
-            self.latest.inodes[id].size = about.len();
-        }
-        // If the file is watched, record where the real file differs from `latest`.
-        self.compare_if_watched(id);
-    }
-
-    /// Backs up the pages that contain `bytes`, unless that was done before. Pages of zeros are
-    /// left out, because both copies read a missing page as zeros.
-    pub(crate) fn back_up(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
-        let end = bytes.end.min(self.size(id));
-        let Some(undo_log) = &mut self.undo_log else {
-            return;
-        };
-        let backed_up = undo_log.backed_up.entry(id).or_default();
-        let numbers = bytes.start / PAGE..end.div_ceil(PAGE);
-        if numbers.clone().all(|number| backed_up.contains(&number)) {
-            return;
-        }
-
-        let Ok(pages) = File::open(path).and_then(|file| read_pages(&file, numbers)) else {
-            undo_log.without_backup.push(id);
-            // As with a file that changed without a recorded call, a power loss cannot test this
-            // one, and must say so. `path` may be a descriptor's link in `/proc`, so note the
-            // file's real name.
-            self.unexplained_file = Some(fs::read_link(path).unwrap_or(path.to_owned()));
-            return;
-        };
-        for (number, bytes) in pages {
-            if backed_up.insert(number) {
-                let page = Page::new(&bytes);
-                self.first.inodes[id].pages.insert(number, page.clone());
-                self.latest.inodes[id].pages.insert(number, page);
-                undo_log.pages_held += 1;
-            }
-        }
-    }
-
-    /// Backs up the data from `offset` on, which a call is about to cut off or delete. If there is
-    /// too much, the call counts as synced.
-    pub(crate) fn back_up_from(&mut self, id: InodeId, path: &Path, offset: u64) {
-        // A symbolic link has a `target`, and no pages to back up.
-        if !self.is_undo_log() || self.latest.inodes[id].target.is_some() {
-            return;
-        }
-        // Note the permissions now, because a deleted file must get them back if the deletion is
-        // lost.
-        if !path.is_symlink() {
-            self.copy_permissions(id, path);
-        }
-
-        // A watched file that is too large to compare has changes that no step describes.
-        let is_comparable = self.watched.get(&id).is_none_or(|it| it.is_comparable);
-        // A folder can be restored only if it is empty.
-        let mut can_back_up = self.latest.inodes[id].entries.is_empty();
-        if path.is_file() {
-            self.refresh(id, path);
-            can_back_up =
-                is_comparable && File::open(path).is_ok_and(|file| is_small(&file, offset));
-        }
-
-        if can_back_up {
-            self.back_up(id, path, offset..u64::MAX);
-        } else {
-            self.undo_log().without_backup.push(id);
-        }
-    }
-
-    /// Notes that a call changes the page with this number. The page counts as backed up from then
-    /// on, because a later backup would take the new content for the old. Returns whether a failed
-    /// sync had dropped the page, which can now reach the disk again.
-    pub(super) fn mark_dirty(&mut self, id: InodeId, number: u64) -> bool {
-        let Some(undo_log) = &mut self.undo_log else {
-            return false;
-        };
-        undo_log.backed_up.entry(id).or_default().insert(number);
-        undo_log.dropped.remove(&(id, number))
-    }
-
     /// Handles a failed sync. Linux then marks the file's dirty pages as clean, so they reach the
     /// disk only if they are written again (Rebello et al., *Can Applications Recover from fsync
     /// Failures?*, ATC 2020, §3).
     pub(crate) fn drop_dirty_pages(&mut self, id: InodeId) {
-        // Skip watched files, because a write through memory could repair a page unnoticed.
+        // Skip a *watched* file, such as a mapped one. A write through memory could repair one of
+        // its pages unnoticed.
         if !self.is_undo_log() || self.watched.contains_key(&id) {
             return;
         }
@@ -278,24 +174,16 @@ impl Recording {
         }
     }
 
-    /// Stops watching a file. A file that was too large to compare counts as synced.
-    pub(super) fn unwatch(&mut self, id: InodeId) {
-        if let Some(watched) = self.watched.remove(&id)
-            && !watched.is_comparable
-        {
-            self.undo_log().too_large = Some(watched.name);
-            self.count_as_synced([id]);
-        }
-    }
-
     /// Prepares the undo log for a restart of the node. Unsynced data is still only in the cache,
     /// and can still be lost.
     pub(crate) fn note_restart(&mut self) {
         self.undo_log().torn = None;
+        // The node's last call may be recorded although the kill has prevented it.
         self.compare_with_files();
 
         // A recovery reads dropped pages from the cache, and cannot know that the disk lacks them.
-        // Few stores survive that, so these pages count as synced after a restart.
+        // Few stores survive their later loss. So be lenient on purpose, and count these pages as
+        // synced after a restart.
         let dropped = take(&mut self.undo_log().dropped);
         self.count_as_synced(BTreeSet::from_iter(dropped.into_iter().map(|(id, _)| id)));
     }

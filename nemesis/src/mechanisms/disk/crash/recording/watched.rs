@@ -5,32 +5,31 @@
 //! `copy_file_range`, the harness sees the call without its data.
 //!
 //! So such a file is *watched*: it is compared with `latest`, the recording's in-memory copy of the
-//! data folders. A recording lists *calls*, and splits each into *steps*, the smallest changes that
-//! a disk can lose. Each page that differs gets a made-up call, whose steps are the page's new
-//! content and any growth of the file. The time of that call is unknown, so no crash is planned
-//! there.
+//! data folders. Each page that differs is recorded as a made-up call. The time of that call is
+//! unknown, so no crash is planned there.
 //!
-//! The life of a watched file:
+//! A `Recording` has two modes, which watch differently:
 //!
-//! 1. A node asks to map the file, or to copy into it, and `watch` begins to watch it.
-//! 2. The file is compared. The *full* recording of `tribunal crashes` compares all watched files
-//!    before every call of any node. A run keeps only an undo log of the unsynced changes. That
-//!    compares a file before a call on the same file, and at a power failure.
-//! 3. The watch ends when the file is deleted (`compare_watched`). An undo log also drops a file
-//!    that is not mapped: at its sync (`compare_before_sync`), or in a clean-up (`unwatch_unused`).
-//!    And it drops all files when the node restarts or loses power.
+//! | | full recording, for `tribunal crashes` | undo log, for a power loss in a run |
+//! |---|---|---|
+//! | compares a file | before every call of any node | before a call on that file, and at a power loss |
+//! | opens it | for reading and writing | for reading |
+//! | ends the watch | when the file is deleted | also when it is not mapped, and when the node restarts or loses power |
+//! | a file above 16 MiB | is compared | is not compared, so a power loss takes nothing from it |
+
+mod pages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::mem::replace;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Instant;
 
+use self::pages::ChangedPage;
 use super::Recording;
-use super::undo_log::is_small;
-use crate::disk::calls::{EMPTY, PAGE, READS_MAX};
-use crate::disk::crash::image::{InodeId, read_pages};
+use super::backups::is_small;
+use crate::disk::calls::PAGE;
+use crate::disk::crash::image::InodeId;
 use crate::disk::mappings::{FileMapping, read_maps};
 
 /// A file that changes without a call that shows the data.
@@ -45,20 +44,13 @@ pub(crate) struct WatchedFile {
     mapped_by: BTreeSet<u32>,
     /// The time at which a call last asked to map the file or to copy into it.
     last_use: Instant,
-    /// False if the file is too large for an undo log to compare. Its changes then count as synced.
+    /// False if the file is too large for an undo log to compare.
     pub(super) is_comparable: bool,
     /// True if the file has ever had a name. If it then has none, it is deleted for good. In
     /// contrast, a file from `O_TMPFILE` begins without a name, and may still get one.
     had_name: bool,
     /// The threads that are copying into the file with `O_DSYNC`, with the start time of each copy.
     synced_copies: BTreeMap<u32, Instant>,
-}
-
-/// The new content of a page, up to the end of its file.
-#[derive(PartialEq)]
-struct ChangedPage {
-    offset: u64,
-    bytes: Vec<u8>,
 }
 
 impl WatchedFile {
@@ -84,10 +76,9 @@ impl Recording {
             return Some(());
         }
 
-        // An ordinary `write` is recorded before the kernel performs it. A comparison in between
-        // would find the old data, and record that as a new change. A full recording compares at
-        // every call of any node, so `Recording::write` puts the data into the file in advance,
-        // through this descriptor.
+        // A full recording opens the file for writing, because it makes the node's ordinary writes
+        // in advance (`add_pages_in_advance`). It may compare the file between the recording of
+        // such a write and the write itself, and must not take the old data for a new change.
         //
         // An undo log must open the file read-only. The node may have copied a program, and Linux
         // refuses to execute a file that is open for writing (ETXTBSY).
@@ -96,12 +87,8 @@ impl Recording {
             .write(!self.is_undo_log())
             .open(path)
             .ok()?;
-        // An undo log compares a file only if the whole file, from offset 0, is small enough to
-        // read.
-        let is_comparable = !self.is_undo_log() || is_small(&file, 0);
-        // An undo log normally reads a page only just before a call changes it. Here any page may
-        // change without a call. So update the file's size (`refresh`), and read all its pages now
-        // (`back_up`). A full recording has them already, and both methods do nothing there.
+        let is_comparable = self.can_compare(&file);
+        // Any page may change without a call, so an undo log must save them all now.
         if is_comparable {
             self.refresh(id, path);
             self.back_up(id, path, 0..u64::MAX);
@@ -121,6 +108,12 @@ impl Recording {
             },
         );
         Some(())
+    }
+
+    /// Returns false for a file that is too large for an undo log to read as a whole.
+    fn can_compare(&self, file: &File) -> bool {
+        let from_offset = 0;
+        !self.is_undo_log() || is_small(file, from_offset)
     }
 
     /// Notes that a process has mapped a watched file.
@@ -147,9 +140,20 @@ impl Recording {
             .get(&id)
             .is_some_and(|it| it.mapped_by.is_empty())
         {
-            // `unwatch` would also count a file that is too large to compare as synced, and report
-            // that. Here the node itself is about to sync the file.
+            // The node is about to sync the file, so even one that was too large to compare has
+            // nothing to lose, and needs no report.
             self.watched.remove(&id);
+        }
+    }
+
+    /// Stops watching a file. A file that was too large to compare counts as synced, and the next
+    /// power loss reports it.
+    pub(super) fn unwatch(&mut self, id: InodeId) {
+        if let Some(watched) = self.watched.remove(&id)
+            && !watched.is_comparable
+        {
+            self.undo_log().too_large = Some(watched.name);
+            self.count_as_synced([id]);
         }
     }
 
@@ -188,12 +192,12 @@ impl Recording {
     /// Notes that a thread begins a copy into a watched file with `O_DSYNC`. The file's changes
     /// count as synced until that thread makes its next call.
     pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
-        // Earlier changes must not pass for a part of the copy, so record them first. `catch_up`
-        // returns the time of this call, but compares files only in a full recording.
+        // Earlier changes must not pass for a part of the copy, so record them first.
         self.compare_if_watched(id);
-        let time = self.catch_up();
+        // As for any call, a full recording compares the other files too.
+        let copy_began = self.catch_up().start;
         if let Some(watched) = self.watched.get_mut(&id) {
-            watched.synced_copies.insert(thread, time.start);
+            watched.synced_copies.insert(thread, copy_began);
         }
     }
 
@@ -223,7 +227,7 @@ impl Recording {
 
     /// Records each page in which a file differs from the recording, as a call of its own.
     fn record_changes(&mut self, id: InodeId, watched: &mut WatchedFile) {
-        watched.is_comparable &= !self.is_undo_log() || is_small(&watched.file, 0);
+        watched.is_comparable &= self.can_compare(&watched.file);
         if !watched.is_comparable {
             return;
         }
@@ -233,7 +237,8 @@ impl Recording {
         for ChangedPage { offset, bytes } in &pages {
             let length = bytes.len();
             let text = format!("change {length} bytes at {offset} of {name}, in memory");
-            self.add_call(*node, text, None);
+            let unknown_time = None;
+            self.add_call(*node, text, unknown_time);
             self.add_pages(id, *offset, bytes);
         }
 
@@ -243,52 +248,9 @@ impl Recording {
         {
             let time = *copy_began..Instant::now();
             self.add_call(*node, format!("sync that copy to {name}"), Some(time));
-            // The sync covers all steps so far.
-            self.sync(Some(id), first.offset..last.offset + PAGE, self.steps.len());
+            let synced_bytes = first.offset..last.offset + PAGE;
+            let all_steps_so_far = self.steps.len();
+            self.sync(Some(id), synced_bytes, all_steps_so_far);
         }
-    }
-
-    /// Reads the changed pages until two reads are equal. Equal reads show a consistent state,
-    /// although other threads keep running.
-    fn settled_changes(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
-        let mut pages = self.changed_pages(id, file);
-        for _ in 0..READS_MAX {
-            if pages.is_empty() {
-                break;
-            }
-            let before = replace(&mut pages, self.changed_pages(id, file));
-            if before == pages {
-                break;
-            }
-        }
-        pages
-    }
-
-    /// Returns the pages of a file that differ from the recording, in order.
-    fn changed_pages(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
-        let recorded = &self.latest.inodes[id];
-        let mut pages = read_pages(file, 0..u64::MAX).unwrap_or_default();
-        let size = file.metadata().map_or(0, |about| about.len());
-
-        // The last page of a file that has grown carries the new size, even if it is all zeros.
-        let mut grown_last_page = None;
-        if size > recorded.size {
-            grown_last_page = Some((size - 1) / PAGE);
-        }
-
-        // `read_pages` leaves out zeros, which may have replaced data.
-        for number in recorded.pages.keys().copied().chain(grown_last_page) {
-            pages.entry(number).or_insert_with(|| EMPTY.to_vec());
-        }
-        pages.retain(|number, page| {
-            page != recorded.page(*number) || Some(*number) == grown_last_page
-        });
-
-        let changed = pages.into_iter().map(|(number, mut bytes)| {
-            let offset = number * PAGE;
-            bytes.truncate(size.saturating_sub(offset) as usize);
-            ChangedPage { offset, bytes }
-        });
-        changed.collect()
     }
 }

@@ -62,10 +62,10 @@ impl NodeCall<'_> {
             return Some((self.find_open()?, self.call.file(0).proc_link()));
         }
 
-        // In a container, first make the overlay copy the file from the image. The path is argument
-        // 0, relative to the working directory.
-        self.copy_up(CWD, 0);
-        let path = self.call.path_in(CWD, 0);
+        let argument = PathArgument::in_working_directory(0);
+        // In a container, first make the overlay copy the file from the image.
+        self.copy_up(argument);
+        let path = self.call.host_path_to_open(argument);
         // A symbolic link cannot have the attributes that are tracked.
         if matches!(self.call.number, SYS_lsetxattr | SYS_lremovexattr) && path.is_symlink() {
             return None;

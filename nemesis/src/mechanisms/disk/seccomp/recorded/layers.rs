@@ -9,10 +9,9 @@ use crate::disk::container::{ContainerView, is_layered};
 
 impl NodeCall<'_> {
     /// Makes an overlay copy up the file in an argument, or else its folder, before the call would.
-    /// The recording then has the copy as a file that was always there. `folder` is the descriptor
-    /// at which a relative path starts.
-    pub(super) fn copy_up(&mut self, folder: u64, argument: usize) {
-        if let Some((view, path)) = self.call.in_container(folder, argument) {
+    /// The recording then has the copy as a file that was always there.
+    pub(super) fn copy_up(&mut self, argument: PathArgument) {
+        if let Some((view, path)) = self.call.container_path_as_written(argument) {
             self.copy_up_resolved(&view, &view.resolve(&path));
         }
     }

@@ -10,12 +10,11 @@
 //! folder when it first changes. If a file of the image is deleted, it leaves a marker under that
 //! name, a *whiteout*. That marker must not be mistaken for the file itself.
 
-use std::ffi::{CString, OsStr};
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+mod perform;
+
+use std::ffi::CString;
 
 use super::*;
-use crate::disk::container::ContainerView;
 
 impl NodeCall<'_> {
     /// Performs a call on names, and records it if it succeeds. Returns `None` if the call is left
@@ -24,7 +23,10 @@ impl NodeCall<'_> {
     /// Each path of such a call takes two arguments: a folder's descriptor, and a path relative to
     /// it. `folder_args` has the position of each descriptor, such as 0 and 2 for `renameat`.
     pub(super) fn change_names(&mut self, verb: &str, folder_args: &[usize]) -> Option<CallReply> {
-        let paths = folder_args.iter().map(|at| self.call.resolved_path(*at));
+        let call = self.call;
+        let paths = folder_args
+            .iter()
+            .map(|at| call.host_path_nofollow(call.path_after(*at)));
         let paths: Vec<_> = paths.collect::<Option<_>>()?;
         let names = paths.iter();
         let names = names.filter_map(|path| self.recording.name_of(self.node, path));
@@ -43,7 +45,7 @@ impl NodeCall<'_> {
         // In a container, make the overlay copy the files from the image first, so that the
         // recording knows them.
         for folder in folder_args {
-            if let Some((view, path)) = self.call.resolved_in_container(*folder) {
+            if let Some((view, path)) = call.container_path_nofollow(call.path_after(*folder)) {
                 self.copy_up_resolved(&view, &path);
             }
         }
@@ -64,24 +66,35 @@ impl NodeCall<'_> {
         }
 
         if matches!(verb, "rename" | "delete") {
-            // Back up the file that vanishes from the data folder, from its first byte on. That is
-            // the one at the last path within the folder: the deleted file, the file that a rename
-            // replaces, or the source of a rename to the outside.
-            let vanishing = paths
-                .iter()
-                .zip(&before)
-                .rfind(|(path, _)| self.recording.name_of(self.node, path).is_some());
-            if let Some((path, Some(id))) = vanishing {
-                self.recording.back_up_from(*id, path, 0);
-            }
+            self.back_up_vanishing_file(&paths, &before);
         }
 
         let result = self.call.perform(folder_args, &paths)?;
         if result.is_ok() {
             self.begin(text);
-            self.record_new_names(verb, &paths, before);
+            self.record_new_names(&paths, &before);
         }
         Some(reply_with(result))
+    }
+
+    /// Backs up the file that a rename or a deletion removes from the data folder. `before` has the
+    /// file of each path. The file to save is at the last path that lies within the folder:
+    ///
+    /// | call | vanishes |
+    /// |---|---|
+    /// | delete `a` | the file of `a` |
+    /// | rename `a` to `b` | the file of `b`, if any |
+    /// | rename `a` to a path outside the folder | the file of `a` |
+    ///
+    /// An exchange of two names counts as a rename here, although it removes no file.
+    fn back_up_vanishing_file(&mut self, paths: &[PathBuf], before: &[Option<InodeId>]) {
+        let vanishing = paths
+            .iter()
+            .zip(before)
+            .rfind(|(path, _)| self.recording.name_of(self.node, path).is_some());
+        if let Some((path, Some(id))) = vanishing {
+            self.recording.back_up_from(*id, path, 0);
+        }
     }
 
     /// Returns the file behind a symbolic link, or behind a descriptor in `/proc`.
@@ -100,38 +113,42 @@ impl NodeCall<'_> {
         self.recording.find_open(self.node, file)
     }
 
-    /// Records the file that each path names after a call, if any. `before` has the files that the
-    /// paths named before the call. If `a` named the file F, and `b` named G:
-    ///
-    /// | call | `a` | `b` |
-    /// |---|---|---|
-    /// | rename `a` to `b` | none | F |
-    /// | exchange `a` and `b` | G | F |
-    /// | link `a` to `b` | unchanged | F |
-    /// | delete `a` | none | |
-    ///
-    /// So a path that still exists gets the former file of the other path. A new folder or symbolic
-    /// link has no former file, and is read from the real disk.
-    fn record_new_names(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
-        let (node, recording) = (self.node, &mut *self.recording);
-        // The real folder decides below whether a name still exists. After an exchange, or a rename
-        // to another name of the same file, both names do.
+    /// Records the file that each path names after a successful call. `before` has the files that
+    /// the paths named before the call.
+    fn record_new_names(&mut self, paths: &[PathBuf], before: &[Option<InodeId>]) {
         let mut names_after = Vec::new();
-        let with_other_file = paths.iter().zip(before.into_iter().rev());
-        // The source of a link keeps its file.
-        let unchanged_paths = usize::from(verb == "link");
-        for (path, moved_here) in with_other_file.skip(unchanged_paths) {
-            let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
-            let id = if exists {
-                // An overlay leaves a whiteout under the name that a file of an image has lost.
-                let moved_here = moved_here.filter(|_| !is_whiteout_at(path));
-                moved_here.or_else(|| recording.import(path))
-            } else {
-                None
-            };
-            names_after.push((path.as_path(), id));
+        match (paths, before) {
+            // A link leaves its source as it is.
+            ([_, target], &[source_file, _]) if self.call.number == SYS_linkat => {
+                names_after.push(self.name_after_call(target, source_file));
+            }
+            // A rename usually removes its source. If that name still exists, the call was an
+            // exchange, or both names had the same file.
+            ([source, target], &[source_file, target_file]) => {
+                names_after.push(self.name_after_call(source, target_file));
+                names_after.push(self.name_after_call(target, source_file));
+            }
+            // A deletion, a new folder or a new symbolic link has a single path.
+            _ => names_after.push(self.name_after_call(&paths[0], before[0])),
         }
-        recording.set_names(node, &names_after);
+        self.recording.set_names(self.node, &names_after);
+    }
+
+    /// Returns a path with the file that it names after the call, if the real data folder still has
+    /// that path. The file is `expected`, or else a new one, which is read from the real disk.
+    fn name_after_call<'p>(
+        &mut self,
+        path: &'p Path,
+        expected: Option<InodeId>,
+    ) -> (&'p Path, Option<InodeId>) {
+        let is_in_folder = self.recording.name_of(self.node, path).is_some();
+        if !is_in_folder || path.symlink_metadata().is_err() {
+            return (path, None);
+        }
+
+        // An overlay leaves a whiteout under the name that a file of an image has lost.
+        let expected = expected.filter(|_| !is_whiteout_at(path));
+        (path, expected.or_else(|| self.recording.import(path)))
     }
 }
 
@@ -142,58 +159,6 @@ impl SystemCall {
         let flags = self.arguments[4] as i32;
         self.number == SYS_linkat && flags & (AT_SYMLINK_FOLLOW | AT_EMPTY_PATH) != 0
     }
-
-    /// Performs a call on names in the harness, with these paths in place of the node's.
-    fn perform(self, folder_args: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
-        let path_for_harness =
-            |(folder, path): (&usize, &PathBuf)| match self.resolved_in_container(*folder) {
-                Some((view, inside)) => c_path(&view.through_mounts(&inside)),
-                None => c_path(path),
-            };
-        let c_paths: Vec<_> = folder_args
-            .iter()
-            .zip(paths)
-            .map(path_for_harness)
-            .collect::<Option<_>>()?;
-        // Only `symlinkat` uses this. Its first argument is the text of the link, which is stored
-        // as it is.
-        let symlink_text = c_path(&self.read_path(0))?;
-        let umask = self.umask()?;
-
-        let mut a = self.arguments;
-        // Point the arguments at the harness's own copies of the paths.
-        for (folder, text) in folder_args.iter().zip(&c_paths) {
-            (a[*folder], a[folder + 1]) = (CWD, text.as_ptr() as u64);
-        }
-        if self.number == SYS_symlinkat {
-            a[0] = symlink_text.as_ptr() as u64;
-        }
-        // An empty path has become the link to its descriptor in `/proc`.
-        if self.follows_link_source() && paths[0].starts_with("/proc") {
-            a[4] = AT_SYMLINK_FOLLOW as u64;
-        }
-
-        // SAFETY: the paths outlive the call, and its other arguments are numbers.
-        let call = || Errno::result(unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) });
-        // A server in a container may run as another user, and must own the files that it creates.
-        let result = match ContainerView::of(self.thread) {
-            Some(_) => self.as_caller(call)?,
-            None => call(),
-        };
-
-        if result.is_ok() && self.number == SYS_mkdirat {
-            // The kernel has applied the umask of the harness, so apply the node's instead.
-            let folder = Path::new(OsStr::from_bytes(c_paths[0].as_bytes()));
-            let _ = set_permissions(folder, a[2] as u32 & !umask);
-        }
-        Some(result)
-    }
-}
-
-/// Sets the permissions of a folder, and keeps its other bits, such as an inherited set-group-ID.
-fn set_permissions(folder: &Path, permissions: u32) -> io::Result<()> {
-    let others = fs::metadata(folder)?.mode() & 0o7000;
-    fs::set_permissions(folder, Permissions::from_mode(others | permissions & 0o777))
 }
 
 pub(super) fn c_path(path: &Path) -> Option<CString> {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::write_back::HELD_MAX;
 use super::*;
-use crate::disk::crash::{CallRecorder, CrashPlan};
+use crate::disk::crash::{CallRecorder, CrashPlan, DiskImage, InodeId};
 use crate::rng::stream;
 
 /// The number of bytes for each letter of a script. It is half a page, so that writes and
