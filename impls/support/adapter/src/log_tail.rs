@@ -1,21 +1,21 @@
 //! Extracts the end of a program's log, and the cause of a crash. The cause may be far from the
 //! end, because runtimes write it above a stack trace or the state of other threads.
 
+mod cause;
+
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use crate::{go_dump, rust_panic};
+pub use self::cause::cause_in;
+use self::cause::{Cause, find_cause};
+use crate::go_dump;
 
 const TAIL_BYTES: u64 = 1 << 20;
 
 /// The number of bytes to read if a log ends in a dump of Go's stacks. Go prints about a kilobyte
 /// for each goroutine, and a busy server has tens of thousands.
 const GO_DUMP_BYTES: u64 = 32 << 20;
-
-/// The maximum number of lines in a Go failure message. Go adds a few lines about a signal, and the
-/// value of a panic may have several.
-const GO_MESSAGE_LINES: usize = 10;
 
 /// Returns all lines of another program's output. Unlike [`BufRead::lines`], it continues after
 /// bytes that are not UTF-8.
@@ -65,22 +65,33 @@ const GAP: &str = "…";
 pub fn log_tail(mut lines: Vec<String>, most: usize) -> Vec<String> {
     lines.retain(|line| !line.trim().is_empty());
     let cause = find_cause(&lines);
-    let from = lines.len().saturating_sub(most);
-    let last = lines.split_off(from);
+    let tail_start = lines.len().saturating_sub(most);
+    let tail = lines.split_off(tail_start);
 
     let mut kept = match cause {
-        Some((first, second)) if second < from => {
-            vec![lines[first].clone(), lines[second].clone(), GAP.to_owned()]
-        }
-        // The last lines begin within the cause, so a gap would tear it apart.
-        Some((first, _)) if first + 1 == from => vec![lines[first].clone()],
-        Some((first, _)) if first < from => vec![lines[first].clone(), GAP.to_owned()],
-        // The cause is already among the last lines.
-        Some(_) => Vec::new(),
+        Some(cause) => cause_above_tail(cause, &lines),
         None => last_errors(lines),
     };
-    kept.extend(last);
+    kept.extend(tail);
     kept
+}
+
+/// Returns the lines of `cause` that are among those `above` the tail, followed by a gap.
+fn cause_above_tail(cause: Cause, above: &[String]) -> Vec<String> {
+    let Some(upper) = above.get(cause.upper) else {
+        // The tail has the whole cause.
+        return Vec::new();
+    };
+    if let Some(lower) = above.get(cause.lower) {
+        return vec![upper.clone(), lower.clone(), GAP.to_owned()];
+    }
+
+    // The tail has the lower line. If no line is left out, a gap would only tear the cause apart.
+    let is_next_to_tail = cause.upper + 1 == above.len();
+    if is_next_to_tail {
+        return vec![upper.clone()];
+    }
+    vec![upper.clone(), GAP.to_owned()]
 }
 
 /// The last lines that contain one of the `ERROR_WORDS`, followed by a gap.
@@ -91,61 +102,6 @@ fn last_errors(mut lines: Vec<String>) -> Vec<String> {
         errors.push(GAP.to_owned());
     }
     errors
-}
-
-/// The cause in one line, with its position in the program:
-/// `File "driver.py", line 3, in read: KeyError: 'k'`.
-pub fn cause_in(lines: &[String]) -> Option<String> {
-    let (first, last) = find_cause(lines)?;
-    let first = lines[first].trim().trim_end_matches(':');
-    if go_dump::is_header(&lines[last]) {
-        return Some(first.to_owned());
-    }
-    Some(format!("{first}: {}", lines[last].trim()))
-}
-
-/// Returns the indices of the two lines that give the last cause and its position in the program.
-/// If a Go program has logged the cause itself, the second line is the header of its stacks,
-/// because their first frames are only the logger's.
-fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
-    // Pairs line `at` with the next line that `fits`.
-    let after = |at: usize, fits: fn(&str) -> bool| {
-        let found = lines[at + 1..].iter().position(|line| fits(line))?;
-        Some((at, at + 1 + found))
-    };
-    let begins = |at: usize| match &*lines[at] {
-        // Rust writes the message below the position.
-        rust if rust_panic::find_report(rust).is_some() => after(at, |_| true),
-        // Python writes the exception below the indented frames.
-        python if python.starts_with("  File \"") => after(at, |line| !line.starts_with(' ')),
-        go if go_dump::is_runtime_message(go) => {
-            Some((at, at + 1 + go_dump::find_frame(&lines[at + 1..])?))
-        }
-        _ if is_logged_above_go_stacks(lines, at) => after(at, go_dump::is_header),
-        // Java, JavaScript and C# write the exception above frames that begin with `at`. With
-        // several causes, the original cause comes last.
-        frame if frame.starts_with([' ', '\t']) => None,
-        _ => after(at, |_| true).filter(|(_, next)| lines[*next].trim_start().starts_with("at ")),
-    };
-    (0..lines.len()).rev().find_map(begins)
-}
-
-/// Returns whether line `at` is the last line before the stacks of a Go program, and is not part of
-/// a message of the runtime.
-fn is_logged_above_go_stacks(lines: &[String], at: usize) -> bool {
-    let line = &lines[at];
-    if line == GAP || go_dump::is_in_stack(line) || go_dump::is_header(line) {
-        return false;
-    }
-    let next = lines[at + 1..].iter().find(|it| !it.is_empty());
-    if !next.is_some_and(|it| go_dump::is_header(it)) {
-        return false;
-    }
-
-    // Stop at a frame, because a message above an earlier stack belongs to that stack.
-    let above = lines[..at].iter().rev().take(GO_MESSAGE_LINES);
-    let mut message = above.take_while(|it| !it.starts_with('\t') || !it.contains(".go:"));
-    !message.any(|it| go_dump::is_runtime_message(it))
 }
 
 #[doc(hidden)] // former names

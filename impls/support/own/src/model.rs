@@ -3,9 +3,9 @@
 //! `Model<P>` implements the model checker's trait `ModelSystem`, mostly by passing its questions
 //! on to the protocol `P`. The file has, in this order:
 //!
-//! 1. the settings that the model adds to those of the protocol;
-//! 2. `Model` and `Property`, with which the protocol's author states invariants and liveness;
-//! 3. the model's own methods, and the properties that it offers for every protocol;
+//! 1. `Model` and `Property`, with which the protocol's author states invariants and liveness;
+//! 2. the model's own methods, and the properties that it offers for every protocol;
+//! 3. the settings that the model adds to those of the protocol;
 //! 4. the implementation of `ModelSystem`.
 //!
 //! The clients' operations come from the protocol's `Object`, its sequential specification, such as
@@ -42,64 +42,6 @@ use crate::objects::OTHER_KEY;
 use crate::protocol::{CallOf, Protocol, ReturnOf, Setup};
 use crate::remedies;
 use crate::replicated::{COMPACT, LOG};
-
-settings! {
-    /// The number of the object's change with which clients begin.
-    FIRST_CHANGE = "first-change", 0 in 0..=255:
-        "the kind of operation with which clients begin, by number";
-}
-
-/// Returns bounds in which clients start at a later change of the object ([`Object::change`]), for
-/// searches with other kinds of operations.
-pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
-    bounds.with_setting(Model::<P>::ALL_SETTINGS, FIRST_CHANGE.name, first)
-}
-
-impl<P: Protocol> Model<P> {
-    /// The settings of the protocol, then those that every protocol has.
-    const ALL_SETTINGS: &'static [Setting] = {
-        // A constant array needs a fixed length, so pad it and then cut off the surplus.
-        let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
-        all.split_at(P::SETTINGS.len() + 1).0
-    };
-
-    /// The values that simulations choose from for the protocol's settings, and then for those that
-    /// many protocols share.
-    const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
-        // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`. An entry
-        // is ignored if the protocol has no setting of that name, so `""` fills the unused places.
-        let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
-        let (_, rest) = all.split_at_mut(4);
-        assert!(P::SEED_SETTINGS.len() <= 4, "too many SEED_SETTINGS");
-        rest.copy_from_slice(&USUAL_SEED_SETTINGS);
-        all
-    };
-}
-
-/// A setting's name, and the values from which each simulation chooses at random. A repeated value
-/// is more likely. Without any values, the setting keeps its default.
-type DrawnSetting = (&'static str, &'static [u8]);
-
-/// The values that simulations choose from for the settings that many protocols share.
-const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
-    // A short simulation uses only a few changes, so some begin later in the list.
-    (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
-    // Mostly compact a log after 2, 4 or 8 entries, because compacted logs reveal more mistakes.
-    (COMPACT.name, &[1, 2, 3, COMPACT.default]),
-    // Mostly leave out a consensus library's heartbeats, because paths are shorter without them.
-    (HEARTBEATS.name, &[0, 0, 1, 0]),
-    // Keep the default, since simulations vary any setting that is not listed. With `log=0`, they
-    // could demand no progress; see `has_single_log`.
-    (LOG.name, &[]),
-];
-
-/// Returns an array that begins with `first`, and is padded with `filler`.
-pub(crate) const fn padded<T: Copy, const N: usize>(first: &[T], filler: T) -> [T; N] {
-    let mut all = [filler; N];
-    let (front, _) = all.split_at_mut(first.len());
-    front.copy_from_slice(first);
-    all
-}
 
 /// The model of a protocol, with the bounds of a check.
 #[derive(Clone, Debug)]
@@ -382,9 +324,10 @@ impl<P: Protocol> Model<P> {
     /// A protocol can be built on `Replicated`, which orders calls in a Raft log. With the setting
     /// `log=0`, only n1 keeps that log, which gives a search far fewer states. But a node that
     /// restarts does not catch up with such a log by itself. So with this setting, a simulation
-    /// demands neither progress nor finished work at its end.
+    /// demands neither progress (`can_work_with`) nor finished work (`left_behind`) at its end. A
+    /// search that names the latter property still checks it.
     fn has_single_log(&self) -> bool {
-        // Compare the description too, because another setting may have the same name.
+        // A user's protocol may have its own setting named `log`, so compare the description too.
         let is_log = |setting: &Setting| (setting.name, setting.about) == (LOG.name, LOG.about);
         self.setups[0].setting_or_default(&LOG) == 0 && P::SETTINGS.iter().any(is_log)
     }
@@ -427,8 +370,8 @@ fn nothing_is_left_behind<P: Protocol>() -> system::Property<Model<P>> {
     };
     let mut property = system::Property::<Model<P>>::left_behind(|_, _| true, grant);
     if let Check::Recoverable(recovery) = &mut property.check {
-        // Ask the protocol directly. `Model::left_behind` accepts any state with a single log, but
-        // a search that names this property wants it checked even then.
+        // Ask the protocol directly, to bypass the exemption of a single log in
+        // `Model::left_behind`.
         recovery.to = |model, cluster| {
             P::left_behind(model, cluster, &Vec::from_iter(cluster.nodes())).is_ok()
         };
@@ -457,6 +400,64 @@ impl<P: Protocol> object::Object<Model<P>> for AnswerCheck {
     }
 }
 
+settings! {
+    /// The number of the object's change with which clients begin.
+    FIRST_CHANGE = "first-change", 0 in 0..=255:
+        "the kind of operation with which clients begin, by number";
+}
+
+/// Returns bounds in which clients start at a later change of the object ([`Object::change`]), for
+/// searches with other kinds of operations.
+pub fn beginning_with<P: Protocol>(first: u8, bounds: Bounds) -> Bounds {
+    bounds.with_setting(Model::<P>::ALL_SETTINGS, FIRST_CHANGE.name, first)
+}
+
+impl<P: Protocol> Model<P> {
+    /// The settings of the protocol, then those that every protocol has.
+    const ALL_SETTINGS: &'static [Setting] = {
+        // A constant array needs a fixed length, so pad it and then cut off the surplus.
+        let all: &'static [Setting; SETTINGS_MAX] = &const { padded(P::SETTINGS, FIRST_CHANGE) };
+        all.split_at(P::SETTINGS.len() + 1).0
+    };
+
+    /// The values that simulations choose from for the protocol's settings, and then for those that
+    /// many protocols share.
+    const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
+        // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`. An entry
+        // is ignored if the protocol has no setting of that name, so `""` fills the unused places.
+        let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
+        let (_, rest) = all.split_at_mut(4);
+        assert!(P::SEED_SETTINGS.len() <= 4, "too many SEED_SETTINGS");
+        rest.copy_from_slice(&USUAL_SEED_SETTINGS);
+        all
+    };
+}
+
+/// A setting's name, and the values from which each simulation chooses at random. A repeated value
+/// is more likely. Without any values, the setting keeps its default.
+type DrawnSetting = (&'static str, &'static [u8]);
+
+/// The values that simulations choose from for the settings that many protocols share.
+const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
+    // A short simulation uses only a few changes, so some begin later in the list.
+    (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
+    // Mostly compact a log after 2, 4 or 8 entries, because compacted logs reveal more mistakes.
+    (COMPACT.name, &[1, 2, 3, COMPACT.default]),
+    // Mostly leave out a consensus library's heartbeats, because paths are shorter without them.
+    (HEARTBEATS.name, &[0, 0, 1, 0]),
+    // Keep the default, since simulations vary any setting that is not listed. With `log=0`, they
+    // could demand no progress; see `has_single_log`.
+    (LOG.name, &[]),
+];
+
+/// Returns an array that begins with `first`, and is padded with `filler`.
+pub(crate) const fn padded<T: Copy, const N: usize>(first: &[T], filler: T) -> [T; N] {
+    let mut all = [filler; N];
+    let (front, _) = all.split_at_mut(first.len());
+    front.copy_from_slice(first);
+    all
+}
+
 impl<P: Protocol> ModelSystem for Model<P> {
     type Machine = Node<P>;
     type Operation = CallOf<P>;
@@ -469,9 +470,13 @@ impl<P: Protocol> ModelSystem for Model<P> {
     /// With a flag such as `--crashes 0`, a check still runs all of the protocol's profiles, each
     /// with that bound. With `false`, it would run only one search.
     const BOUNDS_ARE_FOR_ALL: bool = true;
+    /// True if every hundredth simulation has about 200 operations.
     const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
+    /// True if the state records which node has answered each operation, for the properties.
     const NOTES_WHO_ANSWERS: bool = P::NOTES_WHO_ANSWERS;
+    /// The number of states after which a check generates no wider searches.
     const GENERATED_STATES: Option<u64> = P::GENERATED_STATES;
+    /// The parts of the protocol that no search or simulation executes, for the report.
     const UNSEARCHED: Option<&'static str> = P::UNSEARCHED;
     const CLIENTS: Clients = P::Object::CLIENTS;
     /// The name that reports give to the bound of `is_beyond`. stateright calls it the boundary.
@@ -605,8 +610,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
             follows: (client > first_read).then(|| client - 1),
         }));
 
-        // A stateright actor can ask for a few clients instead, each with several operations in a
-        // row.
+        // A protocol can ask for a few clients instead, each with several operations in a row. The
+        // adapter that runs stateright's actors as a `Protocol` does so.
         if P::shared_clients(&self.setups[0]).is_some() {
             for (index, planned) in plan.iter_mut().enumerate() {
                 (planned.client, planned.follows) = (self.client_of(index), None);
@@ -728,7 +733,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         remedies::for_property(property, Assumptions::of::<Node<P>>().links)
     }
 
-    /// Returns the properties that a search checks only if it names them. There are two:
+    /// Returns the opt-in properties, which a search checks only if it names them. The trait calls
+    /// them weaknesses, but a correct protocol has both of these:
     ///
     /// - No client waits forever. This is offered if the protocol sets `ANSWERS_AFTER`.
     /// - No work is left behind. This is offered if one of the protocol's profiles names it.
@@ -771,24 +777,6 @@ impl<P: Protocol> ModelSystem for Model<P> {
         }
     }
 
-    /// Returns whether it is acceptable that no node has anything left to do in this state.
-    /// Otherwise, such a state violates No Stuck State. It is acceptable if the clients were
-    /// served, if the running nodes need not answer, or if the protocol lets clients wait.
-    fn may_end(&self, cluster: &Cluster<P>) -> bool {
-        if cluster.has_served_clients() {
-            return true;
-        }
-        let running = Vec::from_iter(cluster.running());
-        let must_answer =
-            P::must_answer(cluster, &running) && P::is_enough(&self.setups[0], &running);
-        !must_answer || P::may_wait(cluster)
-    }
-
-    /// Returns whether `core` must complete requests at the end of a simulation.
-    fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_progress(cluster, core) && self.can_work_with(core)
-    }
-
     fn survives_partial_partitions(&self) -> bool {
         P::survives_partial_partitions(&self.setups[0])
     }
@@ -797,35 +785,6 @@ impl<P: Protocol> ModelSystem for Model<P> {
     /// cluster that much more time to recover.
     fn longest_wait(&self) -> u64 {
         P::longest_wait(&self.setups[0])
-    }
-
-    /// Checks that no work is unfinished at the end of a simulation.
-    fn left_behind(&self, cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
-        if self.has_single_log() {
-            return Ok(());
-        }
-        P::left_behind(self, cluster, core)
-    }
-
-    /// Returns whether `core` must respond to every request at the end of a simulation.
-    fn must_answer(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        // A fault can damage data on a node's disk, and the node then repairs it from other nodes.
-        // If some nodes are gone, they may have the last good copy, and a request for it must wait.
-        // `believed` is a node's state in memory.
-        let needs_repair = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
-        let may_lack_data = core.len() < cluster.size() && core.iter().any(needs_repair);
-        P::must_answer(cluster, core) && self.can_work_with(core) && !may_lack_data
-    }
-
-    /// Returns whether clients may wait forever in a simulation: if the protocol says so, or if the
-    /// object itself can block a call, as a lock does.
-    fn may_wait(&self, cluster: &Cluster<P>) -> bool {
-        P::may_wait(cluster) || can_block::<P::Object>(&self.planned_calls())
-    }
-
-    /// Returns whether a leader in `core` must stay in office at the end of a simulation.
-    fn must_keep_leader(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        P::must_keep_leader(cluster, core) && self.can_work_with(core)
     }
 
     /// Returns which part of a node's state may grow with these calls, without counting as a leak.
@@ -857,5 +816,63 @@ impl<P: Protocol> ModelSystem for Model<P> {
             tribunal_histories::Value::Null => encoded.f,
             value => format!("{} {value}", encoded.f),
         }
+    }
+
+    // The remaining methods say what the protocol owes its clients once the faults have ended:
+    //
+    // | method | asked | true or `Ok` if |
+    // |---|---|---|
+    // | `may_end` | in a search, if no node can take a step | that is no deadlock |
+    // | `must_progress` | at the end of a simulation | `core` must complete requests |
+    // | `must_answer` | at the end of a simulation | `core` must respond to every request |
+    // | `may_wait` | at the end of a simulation | a client may wait forever all the same |
+    // | `must_keep_leader` | at the end of a simulation | the leader must stay in office |
+    // | `left_behind` | at the end of a simulation | no work is unfinished |
+
+    /// Returns whether it is acceptable that no node has anything left to do in this state.
+    /// Otherwise, such a state violates No Stuck State. It is acceptable if the clients were
+    /// served, if the running nodes need not answer, or if the protocol lets clients wait.
+    fn may_end(&self, cluster: &Cluster<P>) -> bool {
+        if cluster.has_served_clients() {
+            return true;
+        }
+        let running = Vec::from_iter(cluster.running());
+        let must_answer =
+            P::must_answer(cluster, &running) && P::is_enough(&self.setups[0], &running);
+        !must_answer || P::may_wait(cluster)
+    }
+
+    /// Returns whether `core` must complete requests at the end of a simulation.
+    fn must_progress(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
+        P::must_progress(cluster, core) && self.can_work_with(core)
+    }
+
+    /// Returns whether `core` must respond to every request at the end of a simulation.
+    fn must_answer(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
+        // A fault can damage data on a node's disk, and the node then repairs it from other nodes.
+        // If some nodes are gone, they may have the last good copy, and a request for it must wait.
+        // `believed` is a node's state in memory.
+        let needs_repair = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
+        let may_lack_data = core.len() < cluster.size() && core.iter().any(needs_repair);
+        P::must_answer(cluster, core) && self.can_work_with(core) && !may_lack_data
+    }
+
+    /// Returns whether clients may wait forever in a simulation: if the protocol says so, or if the
+    /// object itself can block a call, as a lock does.
+    fn may_wait(&self, cluster: &Cluster<P>) -> bool {
+        P::may_wait(cluster) || can_block::<P::Object>(&self.planned_calls())
+    }
+
+    /// Returns whether a leader in `core` must stay in office at the end of a simulation.
+    fn must_keep_leader(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
+        P::must_keep_leader(cluster, core) && self.can_work_with(core)
+    }
+
+    /// Checks that no work is unfinished at the end of a simulation.
+    fn left_behind(&self, cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
+        if self.has_single_log() {
+            return Ok(());
+        }
+        P::left_behind(self, cluster, core)
     }
 }

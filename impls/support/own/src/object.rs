@@ -53,14 +53,21 @@ use crate::protocol::Setup;
 /// Define only what a single client would see. If several responses are correct, as with stale
 /// reads, also implement [`Object::allows`].
 ///
-/// A read and keys are both optional. But `run` must be able to probe the cluster without spoiling
-/// the object, which takes a read or an unused key. If the object has neither, `run` starts one
-/// fresh *instance* of the protocol after another: a new cluster within the same processes. It does
-/// the same for an object that can be used only once, which would soon leave nothing to test.
+/// A read and keys are both optional, and decide how `run` uses the object:
 ///
-/// An object with a read has a single history in a run, which may be too hard to check.
-/// [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, has one object for each key, and keeps
-/// histories short.
+/// | the object has | a run |
+/// |---|---|
+/// | keys | moves on to new keys, which keeps each history short |
+/// | only a read | has a single history, which may be too hard to check |
+/// | neither | starts one fresh *instance* of the protocol after another: a new cluster within the same processes |
+///
+/// The reason for instances is that `run` sends calls to find out whether the cluster serves.
+/// Without a read or an unused key, those calls would change the object under test.
+///
+/// An object without keys also gets instances if it is soon *used up*, like consensus on one value.
+/// `run` detects that by itself: after the first few changes, no later one modifies the state.
+///
+/// [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, gives any object keys.
 ///
 /// [`Replicated`](crate::Replicated) replicates any object with Raft, so you can try yours before you
 /// write a protocol for it.
@@ -93,10 +100,12 @@ pub trait Object: 'static {
     /// with different effects expose more mistakes.
     ///
     /// A search uses only the first calls, as many as its bound on operations. So begin with calls
-    /// that conflict. Suppose that calls 0 and 1 are `Push`, and call 2 is `Pop`. A later call with
-    /// a new name like this makes the default check also search from there. To start at a later
-    /// call yourself, pass `--set first-change=3`, or use [`beginning_with`](crate::beginning_with)
-    /// in a predefined search.
+    /// that conflict.
+    ///
+    /// The default check also starts searches at the first call whose name differs from those of
+    /// calls 0 and 1. If these are `Push`, and call 2 is `Pop`, such a search begins with call 2.
+    /// To begin at any other call, such as call 5, pass `--set first-change=5`, or use
+    /// [`beginning_with`](crate::beginning_with) in a predefined search.
     fn change(number: u64) -> Self::Call;
 
     /// Returns a call that only reads the state, if there is one.
@@ -128,13 +137,19 @@ pub trait Object: 'static {
     #[doc(hidden)] // for `()` and `Unchecked`
     const CLIENTS: Clients = Clients::Checked;
 
-    /// True if a run never needs fresh instances of the protocol: the object is never used up, and
-    /// a run can probe the cluster without spoiling it. With keys, a run moves on to new ones.
+    /// True if a run never needs fresh instances of the protocol. If false, the run decides as the
+    /// trait's documentation describes.
     #[doc(hidden)] // for the ready-made objects
     const IS_LASTING: bool = Self::HAS_KEYS || Self::HAS_TRANSACTIONS;
 
     /// True if there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
     const HAS_KEYS: bool = false;
+
+    /// True if clients use transactions, as with [`Transactions`](crate::objects::Transactions).
+    const HAS_TRANSACTIONS: bool = false;
+
+    // The encoding: a client *says* a call, the server decodes what it has *said*, and *tells* it
+    // the response.
 
     /// Encodes a call in the format of histories and clients. If you override this, also override
     /// [`Object::said`], which decodes it.
@@ -147,7 +162,7 @@ pub trait Object: 'static {
         }
     }
 
-    /// Converts a call from the format of histories and clients.
+    /// Decodes a call from the format of histories and clients.
     ///
     /// # Errors
     ///
@@ -155,9 +170,6 @@ pub trait Object: 'static {
     fn said(said: &EncodedCall) -> Result<Self::Call, String> {
         codec::decode_call(&said.f, &said.value)
     }
-
-    /// True if clients use transactions, as with [`Transactions`](crate::objects::Transactions).
-    const HAS_TRANSACTIONS: bool = false;
 
     /// Encodes a response as the fields of a reply to a client.
     fn tell(returned: &Self::Return) -> Body {

@@ -153,13 +153,8 @@ struct NodeFields {
     /// the end, it must print the same for all replicas, within 60 s each.
     digest: Option<Command<Template>>,
     // A *standby* is a healthy node that refuses clients, such as a replica that takes no writes.
-    // Without this key, a run has to find out by itself what a refusal means. The second paragraph
-    // below describes two ways in which it does:
-    //
-    // - Refusals that already occur before the first fault are normal.
-    // - In a sharded store, one successful write does not show that a failed node was replaced,
-    //   because it may have gone to another shard. So the run writes many keys, to reach every
-    //   shard.
+    // Only the first sentence below defines the key. The rest tells users how a run manages without
+    // it, in code that is not here. The "numbers" are keys of the store: 12 keys for three nodes.
     /// `true` if a node may refuse all clients while other nodes serve. The default is `false`.
     ///
     /// Without this key, a run learns before its first fault whether refusals are normal. While a
@@ -205,8 +200,8 @@ struct NodeFields {
     /// that place in the list.
     path: Option<Vec<String>>,
     // A node that keeps exiting counts as crashed at its sixth exit within 10 s. But some servers
-    // exit whenever a node that they depend on is unreachable. So there is no such limit whenever
-    // that can be the cause. The second paragraph lists those situations.
+    // exit whenever a node that they depend on is unreachable, so the limit is off if that can be
+    // the cause.
     /// `"on-failure"` restarts a node that fails, and `"always"` also one that exits with 0. By
     /// default, any exit is a crash. With this key, the sixth exit within 10 s is one, unless the
     /// node may only be missing another node.
@@ -235,6 +230,9 @@ struct NodeFields {
     /// a signal such as SIGSEGV is a crash. For a remote node, it is the command that shuts the
     /// node down.
     stop: Option<StopField>,
+    // After a loss of lines of any of the three kinds below, a forbidden line may have been missed.
+    // One loss for each restart is harmless: a node may begin its log again at each start, and its
+    // old lines were read while it was down.
     /// Log files or globs, relative to the node's folder: `["logs/*.log"]`. For a remote node, it
     /// is the command that prints the log.
     ///
@@ -252,6 +250,20 @@ struct NodeFields {
     pause: Option<Command<Template>>,
     /// The command that resumes a paused remote node. It needs `pause`.
     resume: Option<Command<Template>>,
+}
+
+impl NodeFields {
+    /// Returns the probe that passes on the leader, if the manifest gives a way to find it.
+    fn leader_probe(&self) -> Option<NodeProbe> {
+        if let Some(probe) = &self.leader {
+            return Some(probe.clone());
+        }
+
+        // `LogMeanings::leads` skips the patterns that capture a `shard`.
+        let cluster_leader_pattern = self.log_means.as_ref().and_then(LogMeanings::leads);
+        // Every running node passes this probe. The run picks the leader among them by their logs.
+        cluster_leader_pattern.map(|_| NodeProbe::Running)
+    }
 }
 
 /// The value of `stop`: a signal for a local node, or a command for a remote one.
@@ -374,11 +386,6 @@ impl NodeTable {
 
     /// Checks the keys, and fills in the defaults. The node is local if it has a `command`.
     fn read(fields: NodeFields) -> Result<NodeTable, String> {
-        // If `log-means` has a pattern for `leads`, the logs show the leader, and the manifest
-        // needs no `leader` probe. The default is then the probe `Running`, which every running
-        // node passes. The run picks the leader among them by their logs.
-        let logs_leader = fields.log_means.as_ref().and_then(LogMeanings::leads);
-
         let ports = match (&fields.ports, &fields.localhost_ports) {
             (Some(_), Some(_)) => {
                 return Err("expected no `ports` next to `localhost-ports`".into());
@@ -392,10 +399,7 @@ impl NodeTable {
         Ok(NodeTable {
             ports,
             ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
-            leader: fields
-                .leader
-                .clone()
-                .or(logs_leader.and(Some(NodeProbe::Running))),
+            leader: fields.leader_probe(),
             digest: fields.digest.clone(),
             standbys: fields.standbys,
             version: fields.version.clone(),

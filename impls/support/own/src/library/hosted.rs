@@ -17,22 +17,22 @@
 //!   leaves something out. So `compare_nodes` tests it: two nodes with the same fingerprint must
 //!   react alike to an input.
 
+mod protocol;
+
 use std::fmt::{self, Debug};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{Channel, NodeId, RequestId, Span};
-use tribunal_search::bounds::{Bounds, Profile, Setting, settings};
-use tribunal_search::system::Growth;
+use tribunal_machine::machine::{NodeId, Span};
+use tribunal_search::bounds::{Bounds, Setting, settings};
 
 use super::fingerprint::{InputSamples, compare_nodes};
 use super::node::{InputChain, LibraryDisk, LiveNode, NodeInput, ObjectState, are_refusals};
 use super::pool::Ticket;
-use super::{Call, Library, Packet};
+use super::{Call, Library};
 use crate::host::Host;
-use crate::model::{Cluster, Model, Property, padded};
-use crate::protocol::{CallOf, Protocol, Setup};
+use crate::model::padded;
+use crate::protocol::Setup;
 
 settings! {
     /// The setting that makes nodes count ticks.
@@ -59,7 +59,8 @@ pub struct HostedNode<L: Library> {
     voters: Option<Arc<[NodeId]>>,
     /// The replicated data, such as a register.
     object: Arc<ObjectState<L>>,
-    /// Finds the real node in the pool, unless it has been evicted.
+    /// Finds the real node in the pool. Clones of this state share the ticket. Once one of them has
+    /// taken the node, the others find none, as after an eviction, and rebuild it.
     ticket: Ticket,
     /// Some inputs that the search has tried from this state, and that are therefore known to be
     /// possible here. `compare_nodes` gives them to two nodes with the same fingerprint.
@@ -88,9 +89,10 @@ impl<L: Library> HostedNode<L> {
         // A constant array needs a fixed length: room for nine settings of the library, and these
         // two.
         let all: &'static [Setting; 11] = &const {
-            // The padding also fills the place after `HEARTBEATS`, where `FINGERPRINT` belongs.
+            // The filler is arbitrary, because the unused places are cut off below.
             let mut all = padded(L::SETTINGS, FINGERPRINT);
             all[L::SETTINGS.len()] = HEARTBEATS;
+            all[L::SETTINGS.len() + 1] = FINGERPRINT;
             all
         };
         all.split_at(L::SETTINGS.len() + 2).0
@@ -139,51 +141,70 @@ impl<L: Library> HostedNode<L> {
             return self.ticket.give_back(live);
         }
 
-        // The node has a single timer. Each expiry is one tick of the library's clock, or without
-        // `heartbeats`, a whole timeout.
-        let leader = live.library.leader();
+        Self::restart_timer_after(&input, live.library.leader(), host);
+
+        let digest = node_digest(&live, host.setup(), (self.digest, &input));
+        // An unchanged digest means that the input had no effect. Keep this state, whose shorter
+        // history is quicker to replay.
+        if digest == self.digest {
+            if uses_fingerprint(host.setup()) {
+                self.test_fingerprint(input, host.setup());
+            }
+            return self.ticket.give_back(live);
+        }
+
+        self.record_input(input, host.setup());
+        self.digest = digest;
+        self.samples = Arc::default();
+        self.input_count += 1;
+        self.cache_node(live);
+    }
+
+    /// Restarts the node's single timer, if this input calls for that. Each expiry is one tick of
+    /// the library's clock, or without `heartbeats`, a whole timeout.
+    fn restart_timer_after(
+        input: &NodeInput<Call<L>>,
+        leader: Option<NodeId>,
+        host: &mut Host<'_, Self>,
+    ) {
         let is_tickless = host.setting(HEARTBEATS.name) == 0;
-        let resets_timer = match &input {
+        let resets_timer = match input {
             NodeInput::Tick | NodeInput::Timeout => true,
             // Without ticks, the library does not restart its timeout after a message from its
             // leader, so restart the timer here.
             NodeInput::Message(from, _) => is_tickless && leader == Some(*from),
             NodeInput::Request(..) | NodeInput::Link(..) => false,
         };
-        if resets_timer {
-            let span = match is_tickless && leader != Some(host.id()) {
-                true => Span::Election,
-                false => Span::Heartbeat,
-            };
-            host.set_timer((), span);
+        if !resets_timer {
+            return;
         }
 
-        let digest = node_digest(&live, host.setup(), (self.digest, &input));
-        let before = self.clone();
-        // A process may run for weeks, and is never rebuilt, so only a model records the input.
-        if !host.setup().is_process {
+        let is_election_timer = is_tickless && leader != Some(host.id());
+        let span = if is_election_timer {
+            Span::Election
+        } else {
+            Span::Heartbeat
+        };
+        host.set_timer((), span);
+    }
+
+    /// Appends an input to the history. A process may run for weeks, and is never rebuilt, so it
+    /// records nothing.
+    fn record_input(&mut self, input: NodeInput<Call<L>>, setup: &Setup) {
+        if !setup.is_process {
             self.history = Some(Arc::new(InputChain {
                 last: input,
                 before: self.history.take(),
             }));
         }
+    }
 
-        // An unchanged digest means that the input had no effect. Keep the earlier state, whose
-        // shorter history is quicker to replay.
-        if digest == self.digest {
-            if uses_fingerprint(host.setup()) {
-                // The fingerprint claims that the node is the same with and without this input. If
-                // the two behave differently, the check ends with an error.
-                compare_nodes(&before, self);
-            }
-            *self = before;
-            return self.ticket.give_back(live);
-        }
-
-        self.digest = digest;
-        self.samples = Arc::default();
-        self.input_count += 1;
-        self.cache_node(live);
+    /// Tests the fingerprint's claim that the node is the same with and without `input`. Both nodes
+    /// are rebuilt from their histories. If they behave differently, the check ends with an error.
+    fn test_fingerprint(&self, input: NodeInput<Call<L>>, setup: &Setup) {
+        let mut with_input = self.clone();
+        with_input.record_input(input, setup);
+        compare_nodes(self, &with_input);
     }
 
     /// Copies the fields that properties read from the real node, and stores the node for the next
@@ -209,144 +230,6 @@ fn node_digest<L: Library>(live: &LiveNode<L>, setup: &Setup, inputs: impl Hash)
 
 fn uses_fingerprint(setup: &Setup) -> bool {
     setup.setting(FINGERPRINT.name) == 1
-}
-
-impl<L: Library> Protocol for HostedNode<L> {
-    const NAME: &'static str = L::NAME;
-    const ABOUT: &'static str = L::ABOUT;
-    type Message = Packet<L>;
-    type Timer = ();
-    type Disk = LibraryDisk<L::Disk>;
-    type Object = L::Object;
-    const CHANNEL: Channel = L::CHANNEL;
-    const SETTINGS: &'static [Setting] = Self::ALL_SETTINGS;
-    const BUGS: &'static [Bug] = L::BUGS;
-    const HAS_LEADERS: bool = true;
-    /// A smaller budget than usual: a node is often rebuilt from all its inputs, so a state takes
-    /// ten times as long.
-    const GENERATED_STATES: Option<u64> = Some(2_000_000);
-
-    fn start(disk: &LibraryDisk<L::Disk>, host: &mut Host<'_, Self>) -> Self {
-        host.set_timer((), Span::Heartbeat);
-        let begin = StartState {
-            disk: disk.clone(),
-            setup: host.setup().clone(),
-        };
-        let (live, actions) = LiveNode::start(disk, host.setup());
-        actions.into_iter().for_each(|act| act.perform(host));
-        let mut node = HostedNode {
-            digest: node_digest(&live, host.setup(), (host.id(), disk)),
-            start: Arc::new(begin),
-            history: None,
-            input_count: 0,
-            leads: false,
-            decided: 0,
-            voters: None,
-            object: Arc::default(),
-            // A placeholder, which `cache_node` replaces.
-            ticket: Ticket::Pooled(0),
-            samples: Arc::default(),
-        };
-        node.cache_node(live);
-        node
-    }
-
-    fn on_request(&mut self, request: RequestId, call: CallOf<Self>, host: &mut Host<'_, Self>) {
-        self.handle_input(NodeInput::Request(request, call), host);
-    }
-
-    fn on_message(&mut self, from: NodeId, message: Packet<L>, host: &mut Host<'_, Self>) {
-        self.handle_input(NodeInput::Message(from, message.0), host);
-    }
-
-    fn on_timer(&mut self, (): (), host: &mut Host<'_, Self>) {
-        let input = match host.setting(HEARTBEATS.name) {
-            0 => NodeInput::Timeout,
-            _ => NodeInput::Tick,
-        };
-        self.handle_input(input, host);
-    }
-
-    fn on_link(&mut self, peer: NodeId, up: bool, host: &mut Host<'_, Self>) {
-        self.handle_input(NodeInput::Link(peer, up), host);
-    }
-
-    /// Returns the first word of the message's `Debug` text, which is usually the name of its
-    /// variant.
-    fn kind(message: &Packet<L>) -> Option<String> {
-        let shown = format!("{message:?}");
-        let word = shown.split(|letter: char| !letter.is_alphanumeric()).next();
-        word.map(str::to_owned)
-    }
-
-    fn profiles() -> Vec<Profile> {
-        L::profiles()
-    }
-
-    /// *Copies Agree* fails sooner than a client could receive a wrong response.
-    fn properties() -> Vec<Property<Self>> {
-        let about = "nodes that have applied the same number of entries have the same object";
-        vec![Property::always("Copies Agree", about, copies_agree)]
-    }
-
-    /// Returns whether `core`, the nodes that are up and connected, must serve clients.
-    fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // With fixed voters, a majority is enough. If the voters can change, a change may be known
-        // only to some nodes, so look at the list of voters in each node's memory (`believed`).
-        // Another change may be under way too. So the running voters must still be a majority if
-        // one voter is added or removed: that takes 3 of 3, 3 of 4, or 4 of 5.
-        let mut nodes = cluster.nodes();
-        nodes.all(|node| match &cluster.believed(node).voters {
-            None => core.len() > cluster.size() / 2,
-            Some(voters) => {
-                let running = voters.iter().filter(|voter| core.contains(voter));
-                running.count() > voters.len().div_ceil(2)
-            }
-        })
-    }
-
-    /// Lets a request stay unanswered, because libraries drop a proposal silently if a message is
-    /// lost or the leader changes.
-    fn must_answer(_: &Cluster<Self>, _: &[NodeId]) -> bool {
-        false
-    }
-
-    /// Turns off the check for a node whose state keeps growing, because the state of a library
-    /// cannot be measured.
-    fn growth(_: &Setup) -> Growth {
-        Growth::Anything
-    }
-
-    fn leads(&self) -> bool {
-        self.leads
-    }
-
-    /// Returns the position in the log and a digest of the object, by which a run compares
-    /// replicas.
-    fn copy(&self) -> Option<(u64, u64)> {
-        Some((self.decided, digest(&*self.object) as u64))
-    }
-}
-
-fn copies_agree<L: Library>(
-    _: &Model<HostedNode<L>>,
-    cluster: &Cluster<HostedNode<L>>,
-) -> Result<(), String> {
-    // A node is not `shown` while its outputs wait for the disk, since a crash could undo its
-    // state.
-    let with_id = |id| Some((id, cluster.shown(id)?));
-    let shown: Vec<_> = cluster.nodes().filter_map(with_id).collect();
-    for (index, (second_id, second)) in shown.iter().enumerate() {
-        for (first_id, first) in &shown[..index] {
-            if first.decided == second.decided && first.object != second.object {
-                return Err(format!(
-                    "after {} entries, {first_id} has {:?}, and {second_id} has {:?}",
-                    first.decided, first.object, second.object
-                ));
-            }
-        }
-    }
-    Ok(())
 }
 
 impl<L: Library> Clone for HostedNode<L> {

@@ -20,15 +20,15 @@
 //! The loop also has three hooks for the harness:
 //!
 //! - The node records all inputs and outputs in a *trace*, for a later check.
-//! - The harness can set a *crash point*, such as "after the third persist with a vote".
-//!   `dispatch.rs` counts frames and outputs towards that point, and sets `crashing` when it is
-//!   reached. The next turn of the loop then ends the process.
+//! - The harness can set a *crash point*, at which the node ends its own process (`crash_hook.rs`).
 //! - The harness can *script* the node: it supplies all inputs, and collects the outputs
 //!   (`scripted.rs`).
 
 mod backlog;
 mod choice_source;
 mod claim_log;
+mod clients;
+mod crash_hook;
 mod dispatch;
 pub(super) mod scripted;
 
@@ -43,12 +43,13 @@ use tribunal_machine::{NodeId, RequestId, View};
 use self::backlog::Backlog;
 use self::choice_source::ChoiceSource;
 use self::claim_log::ClaimLog;
-use self::dispatch::{Outgoing, PendingCrash};
+use self::crash_hook::CrashHook;
+use self::dispatch::Outgoing;
 use self::scripted::SentOutput;
 use super::client_server::ReplyTo;
 use super::clock::NodeClock;
-use super::crash::{CrashAfter, CrashPoint};
-use super::event::{ClientCall, HostEvent};
+use super::crash::CrashPoint;
+use super::event::HostEvent;
 use super::folders::lost_folder_error;
 use super::gate::{GateMark, OutputGate};
 use super::journal::DynJournal;
@@ -57,7 +58,6 @@ use super::reliable::ReliableLinks;
 use super::timers::TimerQueue;
 use super::writer::JournalWriter;
 use super::{Mutant, NodeError, Options};
-use crate::service::{Body, Code, Refusal};
 use crate::trace::{NodeConfig, Recorder};
 use crate::untyped::{
     BoxValue, DynConfig, DynDurable, DynInput, DynMachine, DynOutput, DynTimer, ServiceType,
@@ -89,9 +89,9 @@ struct StatusRequest {
 pub(super) struct Recovered {
     pub journal: DynJournal,
     /// The durable state that was read from the journal into memory.
-    pub memory: Box<dyn DynDurable>,
+    pub durable: Box<dyn DynDurable>,
     /// The options with which the node was started, as a trace records them.
-    pub role: NodeConfig,
+    pub node_config: NodeConfig,
     /// The state machine's own configuration.
     pub config: DynConfig,
     /// The answers to the state machine's free choices (such as a vote) during its start. They are
@@ -139,13 +139,7 @@ pub(super) struct MachineHost {
     leads: Option<(u64, Instant)>,
     /// The time of the last check of leadership.
     last_poll: Instant,
-    /// The crash point that the harness has set, if any.
-    crash: Option<CrashPoint>,
-    /// True if the frame in flight contains a record of the kind that the crash point counts.
-    frame_matches_crash: bool,
-    /// Set once the node has reached its crash point, and waits for its last outputs to reach the
-    /// kernel.
-    crashing: Option<PendingCrash>,
+    crash: CrashHook,
     /// The captured outputs, if a harness scripts this node.
     captured: Option<Vec<SentOutput>>,
 }
@@ -162,17 +156,19 @@ impl MachineHost {
     ) -> std::io::Result<Self> {
         let Recovered {
             journal,
-            memory: durable,
-            role: node_config,
+            durable,
+            node_config,
             config,
             chosen,
         } = recovered;
         let incarnation = journal.recovery.incarnation;
-        let for_trace = (&recorder, &node_config, incarnation);
         let seed = mix_seed(options.seed, options.node, incarnation);
         let mut choices = chosen.map_or(ChoiceSource::random(seed), ChoiceSource::given);
-        let machine =
-            choices.answer(|choices| durable.recover(config, clock.read(), for_trace, choices));
+        let machine = choices.during(|choices| {
+            // The trace begins with the node's options and its number of starts.
+            let start_info = (&recorder, &node_config, incarnation);
+            durable.recover(config, clock.read(), start_info, choices)
+        });
 
         let is_reliable = (service.kind.assumptions)().links.are_reliable();
         let mut host = MachineHost {
@@ -198,9 +194,7 @@ impl MachineHost {
             mutant: options.mutant,
             leads: None,
             last_poll: Instant::now(),
-            crash: None,
-            frame_matches_crash: false,
-            crashing: None,
+            crash: CrashHook::default(),
             captured: None,
         };
         host.take_outputs();
@@ -217,28 +211,15 @@ impl MachineHost {
         let mut batch = Vec::with_capacity(INPUTS_MAX);
         let mut alarm = pin!(sleep_until(Instant::now()));
         loop {
-            // Send the outputs that may leave. If the node has reached its crash point, end it
-            // here.
-            if self.crashing.is_none() {
+            if !self.crash.is_reached() {
                 self.flush_outputs()?;
             }
-            if let Some(crash) = self.crashing.take() {
-                self.crash_now(crash).await;
-            }
+            // The crash point may have been reached in the previous turn, or by that flush.
+            self.crash_if_reached().await;
 
-            // Hand the next frame to the disk. To crash at a certain persist, each persist needs a
-            // frame of its own.
-            let crashes_at_persist = self.crash.as_ref().is_some_and(CrashPoint::is_persist);
-            let persists_max = if crashes_at_persist { 1 } else { usize::MAX };
-            if let Some(frame) = self.gate.take_frame(persists_max) {
-                self.frame_matches_crash = self.matches_crash(&frame);
-                let must_crash = self.count_frame(CrashAfter::PersistAsked);
-                if must_crash {
-                    // The node crashes at the top of the loop, without writing the frame.
-                    continue;
-                }
-                self.claims.on_write(&frame);
-                self.writer.write(frame);
+            self.begin_next_frame();
+            if self.crash.is_reached() {
+                continue;
             }
             // The backlog counts only the persists that no frame has taken.
             if self.gate.waiting() == 0 {
@@ -261,15 +242,10 @@ impl MachineHost {
                 () = stop.notified() => break,
                 done = self.writer.done() => {
                     done?;
-                    self.claims.on_durable();
-                    let count = self.gate.frame_durable();
-                    // Crash, if asked to, before the state machine learns that the frame is
-                    // durable.
-                    let must_crash = self.count_frame(CrashAfter::Persist);
-                    if must_crash {
+                    self.on_frame_durable();
+                    if self.crash.is_reached() {
                         continue;
                     }
-                    self.step(DynInput::Persisted(count));
                 }
                 _ = events.recv_many(&mut batch, INPUTS_MAX), if takes_inputs => {}
                 () = &mut alarm, if deadline.is_some() => {}
@@ -286,6 +262,33 @@ impl MachineHost {
         }
         self.writer.stop();
         Ok(self.recorder.stop()?)
+    }
+
+    /// Hands the next frame to the disk, unless the node is to crash before writing it.
+    fn begin_next_frame(&mut self) {
+        // To crash at a certain persist, each persist needs a frame of its own.
+        let crashes_at_persist = self.crash.point().is_some_and(CrashPoint::is_persist);
+        let persists_max = if crashes_at_persist { 1 } else { usize::MAX };
+        let Some(frame) = self.gate.take_frame(persists_max) else {
+            return;
+        };
+
+        self.crash.count_new_frame(&frame, self.service);
+        if !self.crash.is_reached() {
+            self.claims.on_write(&frame);
+            self.writer.write(frame);
+        }
+    }
+
+    /// Tells the state machine that the frame is durable, unless the node is to crash first.
+    fn on_frame_durable(&mut self) {
+        self.claims.on_durable();
+        let count = self.gate.frame_durable();
+
+        self.crash.count_durable_frame();
+        if !self.crash.is_reached() {
+            self.step(DynInput::Persisted(count));
+        }
     }
 
     fn on_event(&mut self, event: HostEvent) -> Result<(), NodeError> {
@@ -326,71 +329,11 @@ impl MachineHost {
         }
     }
 
-    fn on_call(&mut self, origin: ReplyTo, call: ClientCall) {
-        match call {
-            ClientCall::Request(request) => self.on_request(origin, request),
-            ClientCall::Add { node, body } => match self.request_to_add(node, body) {
-                Ok(request) => self.on_request(origin, request),
-                Err(refusal) => origin.reply(Err(refusal)),
-            },
-            ClientCall::Status => self.status_queue.push_back(StatusRequest {
-                after: self.gate.mark(),
-                origin,
-                view: self.machine.view(),
-                led_since: self.leads.map(|(_, since)| since),
-                is_repairing: self.machine.repairs(),
-                requests_served: self.machine.served(),
-            }),
-            ClientCall::CrashAt(point) => {
-                // A frame may already be in flight, and its records are no longer at hand. So it
-                // counts only if the crash point accepts records of any kind.
-                self.frame_matches_crash = point.as_ref().is_some_and(|point| point.kind.is_none());
-                self.crash = point;
-                origin.reply(Ok(Body::new()));
-            }
-        }
-    }
-
-    fn on_request(&mut self, origin: ReplyTo, request: BoxValue) {
-        if self.backlog.refuses_clients() {
-            let why = "too much is waiting for the disk";
-            return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
-        }
-        // A node with an empty folder may have lost its data, and would answer from an empty store.
-        // Only a peer can tell, by the folder's id.
-        if self.peers.must_refuse_clients() {
-            let why = "this node began with an empty folder, and has not heard from a peer yet";
-            return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
-        }
-
-        let id = request_id(self.node, self.incarnation, self.request_next);
-        self.request_next += 1;
-        self.waiting.insert(id, origin);
-        self.step(DynInput::Request { id, request });
-    }
-
-    /// Builds the request to add a node. Refuses it if the address is missing or contradicts the
-    /// command line, which the state machine does not know.
-    fn request_to_add(&self, node: NodeId, mut body: Body) -> Result<BoxValue, Refusal> {
-        let View { leads, members, .. } = self.machine.view();
-        let can_be_added = members.is_some_and(|members| {
-            let is_member = members.voters.contains(&node) || members.learners.contains(&node);
-            !is_member && !members.is_changing
-        });
-
-        // Look at the address only if the state machine could accept the request. Otherwise it
-        // refuses the request itself, with a better reason, such as that it does not lead.
-        if leads && can_be_added {
-            self.peers.complete_addition(node, &mut body)?;
-        }
-        (self.service.request)("reconfigure", &body)
-    }
-
     /// Gives the state machine one input, takes its outputs, and logs a change of its leadership.
     fn step(&mut self, input: DynInput) {
         let is_timer_or_link = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
         let (clock, recorder) = (self.clock.read(), &self.recorder);
-        (self.choices).answer(|choices| self.machine.step(clock, input, recorder, choices));
+        (self.choices).during(|choices| self.machine.step(clock, input, recorder, choices));
         self.take_outputs();
 
         // A leader that steps down at a timer or a link event has lost touch with its peers. Check
@@ -458,17 +401,6 @@ impl MachineHost {
             }
         }
     }
-}
-
-/// Returns an id that no other request has, at any node or after any restart. Protocols send ids to
-/// other nodes, and a late reply must not match a new request.
-///
-/// From the top, the id has the incarnation, 36 bits for the number, and 8 for the node. After days
-/// of full load, the number overflows into the ids of the next incarnation. By the time those are
-/// reused, their first uses are days old.
-fn request_id(node: NodeId, incarnation: u64, number: u64) -> RequestId {
-    let of_node = (incarnation << 36) + number;
-    RequestId(of_node << u8::BITS | u64::from(node.0))
 }
 
 /// Derives a seed that differs for each node and incarnation.

@@ -182,8 +182,8 @@ impl ServerNode {
         let peers = PeerLinks::start(machine, own, links, peer_listener, events.clone());
         let recovered = Recovered {
             journal,
-            memory: durable,
-            role: node_config,
+            durable,
+            node_config,
             config,
             // If the state machine makes random choices as it starts, a script dictates their
             // results.

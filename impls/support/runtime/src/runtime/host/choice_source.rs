@@ -39,7 +39,7 @@ impl ChoiceSource {
     }
 
     /// Runs one call of the state machine with its choices.
-    pub(super) fn answer<T>(&mut self, call: impl FnOnce(&mut Choices) -> T) -> T {
+    pub(super) fn during<T>(&mut self, call: impl FnOnce(&mut Choices) -> T) -> T {
         if let Some(seed) = &mut self.seed {
             *seed = seed.wrapping_add(1);
             return call(&mut Choices::random(*seed));

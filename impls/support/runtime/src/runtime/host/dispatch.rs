@@ -6,33 +6,23 @@
 //! 1. It is recorded in the node's *trace*, the file from which the harness later checks the
 //!    runtime.
 //! 2. It is queued for its peer or client.
-//! 3. It is counted towards a requested crash.
-//!
-//! The harness can ask a node to crash itself after a certain output, such as the third
-//! `vote-reply`. `self.crash` holds that request, and `self.crashing` is set once the node has
-//! reached the output. A request can be limited to *early* outputs, which leave while an earlier
-//! write is not durable yet. A request can also name a *frame*, a batch of writes to disk, instead
-//! of an output.
+//! 3. It is counted towards a crash that the harness has requested (`crash_hook`).
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tribunal_machine::{NodeId, Outcome, RequestId};
 
 use super::{MachineHost, StatusRequest};
 use crate::options::Mutant;
-use crate::runtime::crash::{CrashAfter, CrashPoint};
+use crate::runtime::crash::CrashAfter;
 use crate::runtime::framing::FrameError;
 use crate::runtime::gate::ReleasedOutput;
 use crate::runtime::outbox::Outbox;
-use crate::runtime::{NodeError, client_server, framing, process};
+use crate::runtime::{NodeError, client_server, framing};
 use crate::service::{Body, Code, Refusal};
 use crate::trace::line::{self, Fingerprint};
 use crate::untyped::{AnyValue, BoxValue, DynInput};
-
-/// The maximum time that a crashing node waits for its last output to reach the kernel.
-const LAST_OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 /// A message or a response that waits in the gate.
 pub(super) enum Outgoing {
@@ -59,13 +49,6 @@ impl Outgoing {
     }
 }
 
-/// A requested crash that the node has reached, and is about to perform.
-pub(super) struct PendingCrash {
-    crash_point: CrashPoint,
-    /// The client's queue, if the last output was a response. The crash waits until that is empty.
-    last_response: Option<Arc<Outbox>>,
-}
-
 impl MachineHost {
     /// Sends all outputs that the gate releases. Then responds to the waiting requests for the
     /// node's status. Such a response waits until all outputs from before its request have left.
@@ -81,7 +64,7 @@ impl MachineHost {
                 self.dispatch(output, early);
             }
             self.send_packets();
-            if self.crashing.is_some() {
+            if self.crash.is_reached() {
                 return Ok(());
             }
             // A message to this node itself causes a step, whose outputs need another pass.
@@ -131,8 +114,8 @@ impl MachineHost {
                 // Log any vote or promise in the message, for the harness to check.
                 self.claims.on_send(self.node, to, &*message);
                 self.send(to, &*message, session);
-                if self.crash.as_ref().is_some_and(|it| it.matches(&message)) {
-                    self.count_output(CrashAfter::Send, early, None);
+                if self.crash.point().is_some_and(|it| it.matches(&message)) {
+                    self.crash.count_output(CrashAfter::Send, early, None);
                 }
             }
             Outgoing::Answer { id, outcome } => {
@@ -140,65 +123,11 @@ impl MachineHost {
                 let is_success = matches!(outcome, Outcome::Ok(_));
                 let last_response = self.answer(id, outcome);
                 if is_success {
-                    self.count_output(CrashAfter::Answer, early, last_response);
+                    self.crash
+                        .count_output(CrashAfter::Answer, early, last_response);
                 }
             }
         }
-    }
-
-    /// Counts an output towards the requested crash. Returns whether the node should crash now.
-    fn count_output(
-        &mut self,
-        output: CrashAfter,
-        early: bool,
-        last_response: Option<Arc<Outbox>>,
-    ) -> bool {
-        let Some(crash_point) = &mut self.crash else {
-            return false;
-        };
-        if !crash_point.count(output, early) {
-            return false;
-        }
-        let crash_point = crash_point.clone();
-        self.crashing = Some(PendingCrash {
-            crash_point,
-            last_response,
-        });
-        true
-    }
-
-    /// Counts the frame that was last handed to the disk towards the requested crash, if that frame
-    /// matches the request. `after` says if it is about to be written, or has just become durable.
-    /// Returns whether the node should crash now.
-    pub(super) fn count_frame(&mut self, after: CrashAfter) -> bool {
-        let (early, last_response) = (false, None);
-        self.frame_matches_crash && self.count_output(after, early, last_response)
-    }
-
-    /// Returns whether a frame has a record of the kind that counts towards the requested crash.
-    pub(super) fn matches_crash(&self, frame: &[BoxValue]) -> bool {
-        let records = frame.iter();
-        let mut records = records.flat_map(|persist| (self.service.kind.records_of)(&**persist));
-        let crash_point = self.crash.as_ref();
-        crash_point.is_some_and(|crash_point| records.any(|record| crash_point.matches(record)))
-    }
-
-    /// Ends the process like a crash, once the kernel has the messages to peers and the last
-    /// answer. A receiver that reads nothing delays this only briefly.
-    pub(super) async fn crash_now(&self, crash: PendingCrash) -> ! {
-        self.writer.halt();
-        let drained = async {
-            if let Some(last_response) = crash.last_response {
-                last_response.drained().await;
-            }
-            self.peers.drained().await;
-        };
-        let _ = timeout(LAST_OUTPUT_LIMIT, drained).await;
-        let (node, crash_point) = (self.node, crash.crash_point);
-        let mark = format!("{node} crashes after {crash_point}, as it was asked");
-        // The end of the trace may be missing, as after any crash.
-        let _ = self.recorder.crash(&mark);
-        process::crash(&mark)
     }
 
     /// Takes the next outputs from the gate, in order, and records them in the trace. The trace is
@@ -208,7 +137,8 @@ impl MachineHost {
     /// While a crash is requested, this takes one output at a time, so that the node can stop
     /// between any two.
     fn release_outputs(&mut self) -> Result<Vec<ReleasedOutput<Outgoing>>, NodeError> {
-        let count_max = if self.crash.is_some() { 1 } else { usize::MAX };
+        let may_crash = self.crash.point().is_some();
+        let count_max = if may_crash { 1 } else { usize::MAX };
         let leaving = std::iter::from_fn(|| self.gate.pop()).take(count_max);
         let mut leaving: Vec<_> = leaving.collect();
         if leaving.is_empty() {
