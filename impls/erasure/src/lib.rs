@@ -4,9 +4,7 @@
 //! Reads and writes are linearizable, and continue while ⌊m / 2⌋ of the nodes are down (Coded
 //! Atomic Storage: Cadambe, Lynch, Médard and Musial, "A Coded Shared Atomic Memory Algorithm for
 //! Message Passing Architectures", 2014). The nodes agree to exclude a node that stays away, as a
-//! disk array does, and continue without it. When a node starts, it looks for pieces that its disk
-//! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by
-//! page, so a node also learns of writes that it has missed.
+//! disk array does, and continue without it. They repair pieces that are missing or damaged.
 //!
 //! The store demonstrates how coded storage stays linearizable through failures and repairs. It is
 //! not an object store: all pieces stay in memory, clients cannot delete a key, and every change of
@@ -68,7 +66,7 @@
 //! cluster stops until one returns.
 //!
 //! A node that misses a write in a shorter absence gets its piece too. Each heartbeat lists the
-//! versions of 256 values, so a pass through a million values takes three minutes.
+//! versions of the next 256 values, so a pass through a million values takes three minutes.
 //!
 //! # Damaged disks
 //!
@@ -87,18 +85,11 @@
 //! piece of the newest version that is on any disk, if all nodes are healed. The search
 //! `left-behind` checks this from every state.
 
-// The methods of `Erasure` have four jobs:
+// A node has four jobs, each in its own `impl Erasure`: it coordinates operations, stores pieces,
+// tracks the members, and repairs. `impl Protocol` below them passes each input to one of these.
 //
-// | job | methods |
-// |---|---|
-// | lead a read, a write or a repair through its phases | `start_phase`, `ask_keepers`, `on_answer` |
-// | store and return pieces | `answer` |
-// | exclude and readmit nodes | `update_members`, `propose_change`, `after_log_step` |
-// | repair | `repair`; for missed writes, `send_heartbeats` and `fill_gaps` |
-//
-// `impl Protocol` below passes each input to one of them. A branch that tests a bug's name, with
-// `host.is`, `host.bug()` or `setup.bug`, is a seeded bug. One that tests `has_bug` restores the
-// behaviour of an earlier release. The correct protocol takes neither.
+// The correct protocol has no bug turned on. `host.is`, `host.bug()` and `setup.bug` test for a
+// seeded bug, and `has_bug` for a bug of an earlier release.
 
 mod bugs;
 pub mod code;
@@ -280,11 +271,10 @@ pub struct Erasure {
     /// The running operations, by the numbers of their current rounds. An operation without a
     /// client's `request` is a repair.
     operations: BTreeMap<u64, Operation>,
-    /// The membership log. `held()` returns this node's copy of its state, with the excluded nodes
-    /// and the number of changes so far.
+    /// The membership log. `held()` returns this node's copy of its state, with the excluded nodes.
     members: Subprotocol<Replicated<Members>>,
-    /// The highest number of membership changes that the node has ever known. After a restart, the
-    /// copy has to catch up with the log, and may have fewer until then.
+    /// The highest `applied_changes()` that the node has ever had. After a restart, its copy of the
+    /// membership log has to catch up with this number.
     changes: u64,
     /// Counts the heartbeats for which each peer has been silent.
     watch: FailureDetector,
@@ -297,7 +287,8 @@ pub struct Erasure {
     repairs: (Option<u64>, BTreeSet<u64>),
     /// The excluded nodes that this node has heard from since its last heartbeat.
     back: BTreeSet<NodeId>,
-    /// The first text whose version the next heartbeat lists.
+    /// The key at which the next page of texts begins. Each heartbeat lists one page and advances
+    /// this cursor. `fill_gaps` then searches the page that follows.
     ///
     /// `HashedIfSet` is a plain wrapper, hence `.0`. It leaves a default value out of the node's
     /// hash, so that the hashes that earlier releases have recorded still match.
@@ -314,20 +305,14 @@ impl Erasure {
         let shelves = self.shelves.range(keys);
         shelves.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
     }
+}
 
-    /// Returns the current keepers.
-    fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
-        let patience = self.patience(setup);
-        let out = &self.members.held().out;
-        let is_in = |node: &NodeId| match setup.bug {
-            Some("leaves-out-by-itself") => {
-                *node == setup.id || !self.watch.suspects(*node, patience)
-            }
-            _ => !out.contains(node),
-        };
-        piece_holders(setup).into_iter().filter(is_in).collect()
-    }
-
+// Coordinating reads, writes and repairs.
+//
+// `start_phase` calls `ask_keepers`. If this node is a keeper, that calls `on_answer` at once with
+// the node's own answer. If that answer alone completes the phase, `on_answer` calls `start_phase`
+// for the next. So with a single keeper, a whole operation runs within its first `start_phase`.
+impl Erasure {
     fn quorum(&self, setup: &Setup) -> usize {
         let data = Code::from_setup(setup).data;
         match setup.bug {
@@ -368,7 +353,7 @@ impl Erasure {
             if *node != host.id() {
                 let message = Message::Ask {
                     round,
-                    changes: self.members.held().changes,
+                    changes: self.applied_changes(),
                     key,
                     question: questions(*node),
                 };
@@ -382,6 +367,48 @@ impl Erasure {
         }
     }
 
+    /// Counts an answer. If that completes the phase, begins the next one or ends the operation.
+    fn on_answer(
+        &mut self,
+        from: NodeId,
+        round_number: u64,
+        answer: Answer,
+        host: &mut Host<'_, Self>,
+    ) {
+        let (code, quorum) = (Code::from_setup(host.setup()), self.quorum(host.setup()));
+        let Some(operation) = self.operations.get_mut(&round_number) else {
+            return;
+        };
+        operation.record_answer(from, answer, host.setup());
+        // A write makes the tag of its new version unique with this node and this round.
+        let writer = (host.id(), (self.starts, round_number));
+        let Some(next) = operation.next_phase(code, quorum, writer) else {
+            return;
+        };
+        let operation = self.operations.remove(&round_number);
+        match (next, operation.and_then(|operation| operation.request)) {
+            (operation::NextPhase::Step(next), _) => self.start_phase(next, host),
+            (operation::NextPhase::Done(text), Some(request)) => host.answer(request, text),
+            // `repair` may be further up the stack, if it has started this operation, and the
+            // node's own answers have completed it. Do not enter it again.
+            (operation::NextPhase::Done(_), None) if from == host.id() => {}
+            // A repair has ended, which makes room for the next.
+            (operation::NextPhase::Done(_), None) => self.repair(host),
+        }
+    }
+
+    /// Restarts all operations after a change of the excluded nodes, because old responses no
+    /// longer count.
+    fn restart_operations(&mut self, host: &mut Host<'_, Self>) {
+        let operations = std::mem::take(&mut self.operations);
+        for operation in operations.into_values() {
+            self.start_phase(operation.restart(), host);
+        }
+    }
+}
+
+// Storing and returning pieces.
+impl Erasure {
     /// Handles a question as a keeper.
     fn answer(&mut self, key: u64, question: Question, host: &mut Host<'_, Self>) -> Answer {
         // A read of a key that was never written must leave nothing behind.
@@ -440,127 +467,42 @@ impl Erasure {
             Question::Versions(_) => Answer::Done,
         }
     }
+}
 
-    /// Sends a heartbeat to each node. Those to keepers list the next page of versions.
-    fn send_heartbeats(&mut self, host: &mut Host<'_, Self>) {
-        if host.setup().has_bug(NEVER_COMPARES) {
-            return host.send_all(Message::Alive);
-        }
+fn finish_version(key: u64, shelf: &mut PieceStore, tag: Tag, host: &mut Host<'_, Erasure>) {
+    if tag > shelf.finished {
+        host.save(Saved::Finished(key, tag));
+        shelf.finish(tag);
+    }
+}
 
-        let mut shelves = self.shelves.range(self.next_listed.0..);
-        let page = shelves
-            .by_ref()
-            .take(batch_length(VERSIONS_MAX, host.setup()));
-        let page = page.filter(|(_, shelf)| shelf.has_version());
-        let page = Vec::from_iter(page.map(|(key, shelf)| (*key, shelf.finished)));
-        // After the last page, start again from the first key.
-        self.next_listed.0 = shelves.next().map_or(0, |(key, _)| *key);
-
-        let keepers = self.keepers(host.setup());
-        for peer in host.peers() {
-            if page.is_empty() || !keepers.contains(&peer) {
-                host.send(peer, Message::Alive);
-                continue;
+// Excluding and readmitting nodes.
+//
+// If the log decides a proposal at once, `propose_change` calls `after_log_step`, and that calls
+// `repair`, which may propose again. Each of these calls is the caller's last action.
+impl Erasure {
+    /// Returns the current keepers.
+    fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
+        let patience = self.patience(setup);
+        let out = &self.members.held().out;
+        let is_in = |node: &NodeId| match setup.bug {
+            Some("leaves-out-by-itself") => {
+                *node == setup.id || !self.watch.suspects(*node, patience)
             }
-            // This question gets no answer, so its round and its key are unused.
-            let versions = Message::Ask {
-                round: Round::default(),
-                changes: self.members.held().changes,
-                key: 0,
-                question: Question::Versions(page.clone()),
-            };
-            host.send(peer, versions);
-        }
+            _ => !out.contains(node),
+        };
+        piece_holders(setup).into_iter().filter(is_in).collect()
     }
 
-    /// Counts an answer. If that completes the phase, begins the next one or ends the operation.
-    fn on_answer(
-        &mut self,
-        from: NodeId,
-        round_number: u64,
-        answer: Answer,
-        host: &mut Host<'_, Self>,
-    ) {
-        let (code, quorum) = (Code::from_setup(host.setup()), self.quorum(host.setup()));
-        let Some(operation) = self.operations.get_mut(&round_number) else {
-            return;
-        };
-        operation.record_answer(from, answer, host.setup());
-        // A write makes the tag of its new version unique with this node and this round.
-        let writer = (host.id(), (self.starts, round_number));
-        let Some(next) = operation.next_phase(code, quorum, writer) else {
-            return;
-        };
-        let operation = self.operations.remove(&round_number);
-        match (next, operation.and_then(|operation| operation.request)) {
-            (operation::NextPhase::Step(next), _) => self.start_phase(next, host),
-            (operation::NextPhase::Done(text), Some(request)) => host.answer(request, text),
-            // A repair has ended, which makes room for the next. But the node answers its own
-            // questions within the call that asks them. `repair` may be that caller, and must not
-            // be entered again.
-            (operation::NextPhase::Done(_), None) if from == host.id() => {}
-            (operation::NextPhase::Done(_), None) => self.repair(host),
-        }
-    }
-
-    /// Restarts all operations after a change of the excluded nodes, because old responses no
-    /// longer count.
-    fn restart_operations(&mut self, host: &mut Host<'_, Self>) {
-        let operations = std::mem::take(&mut self.operations);
-        for operation in operations.into_values() {
-            self.start_phase(operation.restart(), host);
-        }
+    /// Returns the number of changes in this node's copy of the membership log.
+    fn applied_changes(&self) -> u64 {
+        self.members.held().changes
     }
 
     /// Returns whether the node again knows all changes that it knew before its start. Until then,
     /// it might ask nodes that have been excluded.
     fn knows_members(&self) -> bool {
-        self.members.held().changes >= self.changes
-    }
-
-    /// Reacts to a step of the membership log. `changes_before` is the number of changes before
-    /// that step. `outcomes` has the result of this node's proposal, if the step has decided it.
-    fn after_log_step(
-        &mut self,
-        changes_before: u64,
-        outcomes: Outcomes<bool>,
-        host: &mut Host<'_, Self>,
-    ) {
-        let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
-        if !outcomes.is_empty() {
-            let proposed = self.changing.take();
-            if matches!(proposed, Some(Change::Damaged(_))) && outcomes.iter().any(was_done) {
-                self.drop_damaged(host);
-            }
-        }
-        let changes = self.members.held().changes;
-        if changes != changes_before && self.knows_members() {
-            if changes > self.changes {
-                self.changes = changes;
-                host.save(Saved::Changed(changes));
-            }
-            self.restart_operations(host);
-            self.repair(host);
-        }
-    }
-
-    /// Removes the damaged pieces from the disk, once the log has recorded the damage.
-    fn drop_damaged(&mut self, host: &mut Host<'_, Self>) {
-        for (key, tag) in std::mem::take(&mut self.damaged) {
-            let shelf = self.shelves.get(&key);
-            // The start has removed the damaged piece from memory. If it is there again, a repair
-            // has replaced it on disk too, and it must stay.
-            if shelf.is_none_or(|shelf| !shelf.kept.contains_key(&tag)) {
-                host.save(Saved::Dropped(key, tag));
-            }
-        }
-    }
-
-    fn propose_change(&mut self, change: Change, host: &mut Host<'_, Self>) {
-        self.changing = Some(change);
-        let changes_before = self.members.held().changes;
-        let outcomes = self.members.on_request(CHANGE_ID, change, host);
-        self.after_log_step(changes_before, outcomes, host);
+        self.applied_changes() >= self.changes
     }
 
     /// Returns the number of missed heartbeats after which a node is suspected. It is at least 2
@@ -591,47 +533,70 @@ impl Erasure {
         // changes, so it must then readmit itself.
         let back = heard.into_iter().chain([host.id()]).find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
-        // Earlier releases proposed `In` and `Out`. `In` usually waits for the running repairs,
-        // although these may need the returning node. `Return` does not wait if that is safe. And
-        // unlike `Out`, `Leave` makes sure that two keepers remain in a larger cluster.
-        let changes = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
+        let proposals = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
+            // Earlier releases proposed these, which have other rules: see `Change`.
             [back.map(Change::In), gone.map(Change::Out)]
         } else {
             [back.map(Change::Return), gone.map(Change::Leave)]
         };
         let is_allowed = |change: &Change| members.allows(*change, host.setup());
         // `keeps_log` is true on the leader of the membership log.
-        if let Some(change) = changes.into_iter().flatten().find(is_allowed)
+        if let Some(change) = proposals.into_iter().flatten().find(is_allowed)
             && self.members.keeps_log(host.id())
         {
             self.propose_change(change, host);
         }
     }
 
-    /// Repairs texts of which the node has no piece, because it missed the write.
-    fn fill_gaps(&mut self, host: &mut Host<'_, Self>) {
-        let running = self.operations.values().map(|operation| operation.key);
-        let running: BTreeSet<u64> = running.collect();
+    fn propose_change(&mut self, change: Change, host: &mut Host<'_, Self>) {
+        self.changing = Some(change);
+        let changes_before = self.applied_changes();
+        let outcomes = self.members.on_request(CHANGE_ID, change, host);
+        self.after_log_step(changes_before, outcomes, host);
+    }
 
-        // A large store is searched page by page, as its heartbeats list it. `room` is the number
-        // of further repairs that may run at once.
-        let (mut page_length, mut room) = (usize::MAX, self.pace.0.repairs_max(host.setup()));
-        if !host.setup().has_bug(NEVER_COMPARES) {
-            let repairs = self.operations.values().filter(|one| one.request.is_none());
-            page_length = batch_length(VERSIONS_MAX, host.setup());
-            room = room.saturating_sub(repairs.count());
+    /// Reacts to a step of the membership log. `changes_before` is the number of changes before
+    /// that step. `outcomes` has the result of this node's proposal, if the step has decided it.
+    fn after_log_step(
+        &mut self,
+        changes_before: u64,
+        outcomes: Outcomes<bool>,
+        host: &mut Host<'_, Self>,
+    ) {
+        let was_done = |(_, outcome): &(RequestId, Outcome<bool>)| *outcome == Outcome::Ok(true);
+        if !outcomes.is_empty() {
+            let proposed = self.changing.take();
+            if matches!(proposed, Some(Change::Damaged(_))) && outcomes.iter().any(was_done) {
+                self.drop_damaged(host);
+            }
         }
 
-        let shelves = self.shelves.range(self.next_listed.0..).take(page_length);
-        let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
-        let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(room).collect();
-        for key in keys {
-            // A read without a client's request is a repair: it restores the text, and then stores
-            // all its pieces again.
-            self.start_phase(Operation::new(None, key, TextCall::Read), host);
+        let applied = self.applied_changes();
+        if applied != changes_before && self.knows_members() {
+            if applied > self.changes {
+                self.changes = applied;
+                host.save(Saved::Changed(applied));
+            }
+            self.restart_operations(host);
+            self.repair(host);
         }
     }
 
+    /// Removes the damaged pieces from the disk, once the log has recorded the damage.
+    fn drop_damaged(&mut self, host: &mut Host<'_, Self>) {
+        for (key, tag) in std::mem::take(&mut self.damaged) {
+            let shelf = self.shelves.get(&key);
+            // The start has removed the damaged piece from memory. If it is there again, a repair
+            // has replaced it on disk too, and it must stay.
+            if shelf.is_none_or(|shelf| !shelf.kept.contains_key(&tag)) {
+                host.save(Saved::Dropped(key, tag));
+            }
+        }
+    }
+}
+
+// Repairing after a change, and after missed writes.
+impl Erasure {
     /// Advances the repairs. After a change, every keeper rewrites all texts that it knows, so that
     /// no piece is missing, and then reports that it has finished. The first case that fits
     /// applies:
@@ -657,12 +622,13 @@ impl Erasure {
             return self.fill_gaps(host);
         }
         // A new change restarts the repairs with all finished texts.
-        let (repairs_are_for, _) = self.repairs;
-        if repairs_are_for != Some(changes) {
+        let (pass_began_at, _) = self.repairs;
+        if pass_began_at != Some(changes) {
             let shelves = self.shelves.iter();
             let written = shelves.filter(|(_, shelf)| shelf.finished != Tag::default());
             self.repairs = (Some(changes), written.map(|(key, _)| *key).collect());
         }
+
         let running = self.operations.values().filter(|one| one.request.is_none());
         let running: BTreeSet<u64> = running.map(|operation| operation.key).collect();
         let (_, remaining) = &self.repairs;
@@ -674,6 +640,66 @@ impl Erasure {
             if let Some(key) = remaining.pop_first() {
                 self.start_phase(Operation::new(None, key, TextCall::Read), host);
             }
+        }
+    }
+
+    /// Sends a heartbeat to each node. Those to keepers list the next page of versions.
+    fn send_heartbeats(&mut self, host: &mut Host<'_, Self>) {
+        if host.setup().has_bug(NEVER_COMPARES) {
+            return host.send_all(Message::Alive);
+        }
+
+        let mut shelves = self.shelves.range(self.next_listed.0..);
+        let page = shelves
+            .by_ref()
+            .take(batch_length(VERSIONS_MAX, host.setup()));
+        let page = page.filter(|(_, shelf)| shelf.has_version());
+        let page = Vec::from_iter(page.map(|(key, shelf)| (*key, shelf.finished)));
+        // After the last page, start again from the first key.
+        self.next_listed.0 = shelves.next().map_or(0, |(key, _)| *key);
+
+        let keepers = self.keepers(host.setup());
+        for peer in host.peers() {
+            if page.is_empty() || !keepers.contains(&peer) {
+                host.send(peer, Message::Alive);
+                continue;
+            }
+            // This question gets no answer, so its round and its key are unused.
+            let versions = Message::Ask {
+                round: Round::default(),
+                changes: self.applied_changes(),
+                key: 0,
+                question: Question::Versions(page.clone()),
+            };
+            host.send(peer, versions);
+        }
+    }
+
+    /// Repairs texts of which the node has no piece, because it missed the write.
+    fn fill_gaps(&mut self, host: &mut Host<'_, Self>) {
+        let running = self.operations.values().map(|operation| operation.key);
+        let running: BTreeSet<u64> = running.collect();
+
+        // `room` is the number of further repairs that may run at once.
+        let repairs_max = self.pace.0.repairs_max(host.setup());
+        let (page_length, room) = if host.setup().has_bug(NEVER_COMPARES) {
+            (usize::MAX, repairs_max)
+        } else {
+            let repairs = self.operations.values().filter(|one| one.request.is_none());
+            (
+                batch_length(VERSIONS_MAX, host.setup()),
+                repairs_max.saturating_sub(repairs.count()),
+            )
+        };
+
+        // A large store is searched page by page, with the cursor that the heartbeats advance.
+        let shelves = self.shelves.range(self.next_listed.0..).take(page_length);
+        let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
+        let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(room).collect();
+        for key in keys {
+            // A read without a client's request is a repair: it restores the text, and then stores
+            // all its pieces again.
+            self.start_phase(Operation::new(None, key, TextCall::Read), host);
         }
     }
 }
@@ -702,13 +728,6 @@ fn piece_index(key: u64, node: NodeId, setup: &Setup) -> usize {
     let first = first_node.and_then(index_of).unwrap_or(0);
     let own = index_of(node).unwrap_or(0);
     (own + holders.len() - first) % holders.len()
-}
-
-fn finish_version(key: u64, shelf: &mut PieceStore, tag: Tag, host: &mut Host<'_, Erasure>) {
-    if tag > shelf.finished {
-        host.save(Saved::Finished(key, tag));
-        shelf.finish(tag);
-    }
 }
 
 impl Protocol for Erasure {
@@ -797,7 +816,7 @@ impl Protocol for Erasure {
             } => {
                 // Ignore a node that knows different changes. It asks again once both know the
                 // same.
-                if changes == self.members.held().changes && self.knows_members() {
+                if changes == self.applied_changes() && self.knows_members() {
                     let answer = self.answer(key, question, host);
                     host.send(from, Message::Tell(round, answer));
                 }
@@ -808,7 +827,7 @@ impl Protocol for Erasure {
             // Ignore a response to a question from before the restart.
             Message::Tell(..) => {}
             Message::Members(message) => {
-                let changes_before = self.members.held().changes;
+                let changes_before = self.applied_changes();
                 let outcomes = self.members.on_message(from, message, host);
                 self.after_log_step(changes_before, outcomes, host);
             }
@@ -837,7 +856,7 @@ impl Protocol for Erasure {
                 }
             }
             Timer::Members(timer) => {
-                let changes_before = self.members.held().changes;
+                let changes_before = self.applied_changes();
                 let outcomes = self.members.on_timer(timer, host);
                 self.after_log_step(changes_before, outcomes, host);
             }
@@ -935,8 +954,8 @@ impl Protocol for Erasure {
         properties::every_keeper_has_its_pieces(model, cluster)
     }
 
-    /// Returns whether repairs are still needed, so that further damage could lose data. The model
-    /// damages no disk while this is true for any node.
+    /// Tells the model whether further damage could lose data, because repairs are still needed.
+    /// The model damages no disk while this is true for any node.
     fn repairs(&self, setup: &Setup) -> bool {
         // After a restart, a node's log may be the only remaining record of its damage.
         let is_informed = self.knows_members() && !self.members.has_unapplied_calls();

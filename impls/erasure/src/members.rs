@@ -1,29 +1,19 @@
 //! The rules for changing the members of the erasure-coded store. All nodes apply the same changes,
 //! through a replicated log.
 //!
-//! The store splits each value (*text*) into pieces, one for each *keeper*: a node that stores
-//! pieces and is not excluded. With n keepers, and k pieces to restore a text, a quorum is
-//! ⌈(n + k) / 2⌉. A version of a text is *finished* once a quorum has stored its pieces. A keeper
-//! *knows* a text if it has heard of a finished version, even without holding a piece.
+//! An erasure code splits each value (*text*) into k + `parity` pieces, any k of which restore it.
+//! Each piece belongs to one node, its *holder*. The holders that are not excluded are the
+//! *keepers*, and with n of them, a quorum is ⌈(n + k) / 2⌉. A version of a text is *finished* once
+//! a quorum has stored its pieces. A keeper *knows* a finished version if it has heard of it, even
+//! without having a piece.
 //!
-//! One change of the keepers is safe by itself: quorums of ⌈(n + k) / 2⌉ before it and
-//! ⌈(n - 1 + k) / 2⌉ after it have k nodes in common. So a read still finds enough pieces of
-//! earlier writes. Two changes in a row may lose that. So after each change, every keeper
-//! *repairs*: it reads all texts that it knows, and stores their pieces on the current keepers. The
-//! next change usually waits for these repairs.
+//! One change of the keepers is safe by itself, because the quorums before and after it have k
+//! nodes in common. Take five keepers and k = 2. A write reaches four of them. After one has left,
+//! a read asks three of the remaining four, and at least two of those have a piece.
 //!
-//! Take five keepers and k = 2. A write reaches four of them. After one has left, a read asks three
-//! of the remaining four, and at least two of those have a piece. The rules are:
-//!
-//! | change | allowed if |
-//! |---|---|
-//! | `Out` | all other keepers have repaired, and the code has a spare piece for each excluded node |
-//! | `Leave` | `Out` is allowed, and either two keepers remain, or there are only two nodes and both have repaired |
-//! | `In` | all keepers have repaired, or the node was the last to leave |
-//! | `Return` | `In` is allowed, or the new quorum leaves out fewer than k keepers |
-//!
-//! The store proposes only `Leave` and `Return`. Logs of earlier releases have `Out` and `In`,
-//! whose rules must therefore stay as they are.
+//! Two changes in a row may lose that overlap. So after each change, every keeper *repairs*: it
+//! reads all texts that it knows, and stores their pieces on the current keepers. The next change
+//! usually waits for these repairs.
 
 use std::collections::BTreeSet;
 
@@ -35,10 +25,11 @@ use super::piece_holders;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// The node was silent. Only logs of earlier releases have this, and they must keep their
-    /// meaning.
+    /// The node was silent. This is the unsafe predecessor of `Leave`: it can exclude the only node
+    /// that knows a text. Logs of earlier releases have it, so its rule must stay as it is.
     Out(NodeId),
-    /// The node has returned. Like `Out`, only logs of earlier releases have this.
+    /// The node has returned. This is the predecessor of `Return`, and can wait for repairs that
+    /// need the node. Its rule must stay too.
     In(NodeId),
     /// The node's disk has damaged pieces.
     Damaged(NodeId),
@@ -74,50 +65,77 @@ impl Members {
 
     /// Returns whether a change is safe in this state.
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
-        // `holders` has the keepers and the excluded nodes. `n` and `k` are as in the module's
-        // text.
-        let holders = piece_holders(setup);
-        let k = Code::from_setup(setup).data;
-        let keepers = holders.iter().filter(|node| !self.out.contains(node));
-        let n = keepers.clone().count();
-        let mut repairing = keepers.filter(|node| !self.has_repaired(**node));
+        let holders = &piece_holders(setup);
+        let code = Code::from_setup(setup);
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
             Change::Damaged(_) => true,
-            // The leaving node need not have finished its own repairs. Each finished version is
-            // known to a whole quorum, so another keeper knows the same text, and has repaired it.
-            // `Leave` handles the case of a single keeper.
-            Change::Out(node) => {
-                holders.contains(&node)
-                    && !self.out.contains(&node)
-                    && self.out.len() < Code::from_setup(setup).parity
-                    && repairing.all(|keeper| *keeper == node)
-            }
-            // The return of the last node to leave only undoes that change. Every version was then
-            // written under one of these two sets of keepers, which are one change apart.
-            Change::In(node) => {
-                let undoes_last_change = self.gone == Some(node);
-                self.out.contains(&node) && (undoes_last_change || repairing.next().is_none())
-            }
-            // Suppose that only n1 remains, and stores a new text. No other node knows that text.
-            // If n2 then returns, and n1 leaves before it has repaired, the text is gone. So two
-            // keepers must remain. A cluster of two nodes may shrink to one, but only if the
-            // leaving node has finished its own repairs too.
             Change::Leave(node) => {
-                let do_two_remain = n > 2;
-                let is_repaired_pair = holders.len() == 2 && self.has_repaired(node);
-                (do_two_remain || is_repaired_pair) && self.allows(Change::Out(node), setup)
+                self.do_enough_remain(node, holders) && self.can_spare(node, holders, code)
             }
-            // A return should not wait for the repairs, because they may need the node. At least k
-            // keepers know each finished version. So if a quorum leaves out fewer than k, it
-            // includes one of them, and the return is safe at once.
+            // A return should not wait for the repairs, because they may need the node.
             Change::Return(node) => {
-                // After the return, there are n + 1 keepers, and a quorum has ⌈(n + 1 + k) / 2⌉.
-                let left_out_by_quorum = (n + 1 - k) / 2;
-                let is_safe_at_once = self.out.contains(&node) && left_out_by_quorum < k;
-                is_safe_at_once || self.allows(Change::In(node), setup)
+                self.out.contains(&node)
+                    && (self.will_quorums_know_all(holders, code)
+                        || self.is_single_change(node, holders))
             }
+            Change::Out(node) => self.can_spare(node, holders, code),
+            Change::In(node) => self.out.contains(&node) && self.is_single_change(node, holders),
         }
+    }
+
+    fn keepers_among(&self, holders: &[NodeId]) -> impl Iterator<Item = NodeId> {
+        holders
+            .iter()
+            .copied()
+            .filter(|node| !self.out.contains(node))
+    }
+
+    /// Returns whether enough keepers remain if `node` leaves.
+    ///
+    /// Suppose that only n1 remains, and stores a new text. No other node knows that text. If n2
+    /// then returns, and n1 leaves before it has repaired, the text is gone. So two keepers must
+    /// remain. A cluster of two nodes may shrink to one, but only if the leaving node has finished
+    /// its own repairs.
+    fn do_enough_remain(&self, node: NodeId, holders: &[NodeId]) -> bool {
+        let do_two_remain = self.keepers_among(holders).count() > 2;
+        let is_repaired_pair = holders.len() == 2 && self.has_repaired(node);
+        do_two_remain || is_repaired_pair
+    }
+
+    /// Returns whether `node` is a keeper, and the others can restore every text without it.
+    ///
+    /// Only the others must have finished their repairs. A whole quorum knows each finished
+    /// version, so one of them has repaired it, unless `node` was once the only keeper.
+    fn can_spare(&self, node: NodeId, holders: &[NodeId], code: Code) -> bool {
+        let is_keeper = holders.contains(&node) && !self.out.contains(&node);
+        let has_spare_piece = self.out.len() < code.parity;
+        let mut others = self.keepers_among(holders).filter(|keeper| *keeper != node);
+        is_keeper && has_spare_piece && others.all(|keeper| self.has_repaired(keeper))
+    }
+
+    /// Returns whether every version will be at most one change old if `node` returns.
+    fn is_single_change(&self, node: NodeId, holders: &[NodeId]) -> bool {
+        // The return of the last node to leave only undoes that change. Every version was then
+        // written under one of these two sets of keepers, which are one change apart.
+        let undoes_last_change = self.gone == Some(node);
+        let mut keepers = self.keepers_among(holders);
+        undoes_last_change || keepers.all(|keeper| self.has_repaired(keeper))
+    }
+
+    /// Returns whether, after a return, each quorum has a keeper that knows each finished version.
+    /// One such keeper is enough: a read learns of the version from it, and then waits for k
+    /// pieces, even if that takes more than a quorum.
+    ///
+    /// At least k keepers know each finished version. A quorum has learnt of it, and that is more
+    /// than k nodes while any keeper can be spared. Only one of them can leave before the next
+    /// repairs. So a quorum must leave out fewer than k keepers. With five keepers after the return
+    /// and k = 3, a quorum is four, and leaves out one.
+    fn will_quorums_know_all(&self, holders: &[NodeId], code: Code) -> bool {
+        let k = code.data;
+        let n_after_return = self.keepers_among(holders).count() + 1;
+        let left_out_by_quorum = (n_after_return - k) / 2;
+        left_out_by_quorum < k
     }
 
     fn apply_change(&mut self, change: Change, setup: &Setup) {

@@ -36,8 +36,9 @@
 //! itself.
 //!
 //! A chunk is freed when its file is deleted or its append fails. After a crash, the node that
-//! wrote a chunk frees it if no file has it. That needs the node to return, and to be one of those
-//! that store pieces (the setting `keepers`). A freed chunk leaves a few bytes on each node.
+//! wrote a chunk frees it if no file has it. The node finds such *orphans* by listing its own
+//! pieces, so it must return, and be one of those that store pieces (the setting `keepers`). A
+//! freed chunk leaves a few bytes on each node.
 //!
 //! To stay small, most searches keep the log and the chunks on one node. `simulate` and `run` use the
 //! whole system.
@@ -66,6 +67,9 @@
 // - Any other request is only `Naming`.
 //
 // `on_name_outcomes` and `on_chunk_outcomes` move a job on when one of its calls ends.
+//
+// The module `orphans` has the methods that free chunks: `free`, `end_append`, and `sweep`, which
+// runs at each heartbeat. A sweep may need a job of its own, `CatchingUp`.
 //
 // `host.is(…)` and `has_bug(…)` are true only if that seeded bug is turned on.
 
@@ -166,7 +170,8 @@ enum FileTask {
     Naming(RequestId),
     /// Chunks are being read: the length of each, and its text once it has arrived.
     Reading(RequestId, Vec<(u64, Option<String>)>),
-    /// A call to the names is open, only to bring the copy up to date.
+    /// A harmless call to the names is open. A sweep sends it to bring this node's copy of the
+    /// names up to date, before it takes any chunk for an orphan.
     CatchingUp,
 }
 
@@ -195,6 +200,7 @@ const OWNER_SHIFT: u32 = 56;
 /// One node of the file system.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Files {
+    /// The log of names. `held()` returns this node's copy of its state.
     names: Subprotocol<NameStore>,
     chunks: Subprotocol<Erasure>,
     /// The number of the node's starts in which it has written a chunk.
@@ -203,7 +209,7 @@ pub struct Files {
     written: u64,
     /// The jobs in progress, by number.
     jobs: BTreeMap<u64, FileTask>,
-    /// The last number that was used for a job or a call to the chunks.
+    /// The counter from which jobs and calls to the chunks get their numbers.
     asked: u64,
     /// For each open call to the chunks, its job. A read also needs the chunk's position in the
     /// file.
@@ -321,9 +327,9 @@ impl Files {
                 Some(FileTask::Writing(..)) => {
                     if let Some(FileTask::Writing(request, call)) = self.jobs.remove(&job) {
                         if host.is("answers-before-the-name") {
-                            // `Behind` reports the offset of the appended text, which this bug does
-                            // not know yet.
-                            host.answer(request, TreeReturn::Behind(0));
+                            // This bug does not know the offset of the appended text yet.
+                            let offset = 0;
+                            host.answer(request, TreeReturn::Behind(offset));
                         }
                         self.call_names(request, call, host);
                     }
@@ -361,22 +367,74 @@ impl Files {
             self.sweep.0.appending.insert(request, chunk.key);
         }
 
-        let call = match host.bug() {
-            Some("appends-to-what-it-knew") => {
-                let tree = self.names.held().get(&key);
-                let known = tree.and_then(|names| names.chunks(&path));
-                let chunks = known.into_iter().flatten().copied().chain([chunk]);
-                NameCall::Replace(path, chunks.collect())
-            }
-            _ => NameCall::Append(path, chunk),
+        let call = if host.is("appends-to-what-it-knew") {
+            self.replace_known_chunks(key, path, chunk)
+        } else {
+            NameCall::Append(path, chunk)
         };
         let call = KeyedCall { key, call };
         if host.is("names-before-chunks") {
             self.call_names(request, call, host);
             return self.call_chunk(NO_JOB, chunk.key, TextCall::Write(text), host);
         }
+
         let job = self.add_task(FileTask::Writing(request, call));
         self.call_chunk((job, 0), chunk.key, TextCall::Write(text), host);
+    }
+}
+
+// The wrong steps of seeded bugs. Each relies on this node's copy of the names, which may be old.
+impl Files {
+    /// Returns the chunks of a file in the tree `key`, according to the copy.
+    fn known_chunks(&self, key: u64, path: &str) -> Option<&Vec<Chunk>> {
+        let tree = self.names.held().get(&key);
+        tree.and_then(|names| names.chunks(path))
+    }
+
+    /// Returns a call that appends `chunk` by overwriting the file's whole list of chunks.
+    fn replace_known_chunks(&self, key: u64, path: String, chunk: Chunk) -> NameCall {
+        let known = self.known_chunks(key, &path);
+        let chunks = known
+            .into_iter()
+            .flatten()
+            .copied()
+            .chain([chunk])
+            .collect();
+        NameCall::Replace(path, chunks)
+    }
+
+    fn read_known_chunks(
+        &mut self,
+        request: RequestId,
+        key: u64,
+        path: &str,
+        host: &mut Host<'_, Self>,
+    ) {
+        match self.known_chunks(key, path).cloned() {
+            Some(chunks) => self.read_chunks(request, chunks, host),
+            None => host.answer(request, TreeReturn::Missing),
+        }
+    }
+
+    /// Renames a file with two calls: one creates the new name, and one deletes the old.
+    fn rename_in_two_steps(
+        &mut self,
+        request: RequestId,
+        key: u64,
+        (from, to): (String, String),
+        host: &mut Host<'_, Self>,
+    ) {
+        let Some(chunks) = self.known_chunks(key, &from).cloned() else {
+            return host.answer(request, TreeReturn::Missing);
+        };
+        let call = NameCall::Replace(to, chunks);
+        let call = KeyedCall { key, call };
+        // No job has the number 0, so the outcome of this first step is ignored.
+        let outcomes = self.names.on_request(RequestId(0), call, host);
+        self.on_name_outcomes(outcomes, host);
+
+        let call = NameCall::Delete(from);
+        self.call_names(request, KeyedCall { key, call }, host);
     }
 }
 
@@ -413,24 +471,10 @@ impl Protocol for Files {
                 return self.append(request, key, (path, text), host);
             }
             TreeCall::Read(path) if host.is("looks-at-its-own-names") => {
-                let tree = self.names.held().get(&key);
-                return match tree.and_then(|names| names.chunks(&path)).cloned() {
-                    Some(chunks) => self.read_chunks(request, chunks, host),
-                    None => host.answer(request, TreeReturn::Missing),
-                };
+                return self.read_known_chunks(request, key, &path, host);
             }
             TreeCall::Rename { from, to } if host.is("renames-in-two-steps") => {
-                let tree = self.names.held().get(&key);
-                let chunks = tree.and_then(|names| names.chunks(&from)).cloned();
-                let Some(chunks) = chunks else {
-                    return host.answer(request, TreeReturn::Missing);
-                };
-                let call = NameCall::Replace(to, chunks);
-                let call = KeyedCall { key, call };
-                // No job has the number 0, so the outcome of this first step is ignored.
-                let outcomes = self.names.on_request(RequestId(0), call, host);
-                self.on_name_outcomes(outcomes, host);
-                NameCall::Delete(from)
+                return self.rename_in_two_steps(request, key, (from, to), host);
             }
             TreeCall::Create(path) => NameCall::Create(path),
             TreeCall::MakeFolder(path) => NameCall::MakeFolder(path),
@@ -534,18 +578,23 @@ impl Protocol for Files {
             let bounds = bounds.with(Limit::Operations, operations);
             bounds.with(Limit::Reads, reads)
         };
-        // These constants say at which of the sample calls in `Tree::change` the clients begin.
+        // Clients send the sample calls of `Tree::change` in order, here from a later one.
+        // Create a folder, try to move it into itself, and append to a file in it.
         let folders = beginning_with::<Self>(FOLDERS, bounds(2, 3, 0));
+        // Create a file, delete it, and list the root.
         let removed = beginning_with::<Self>(REMOVED, bounds(2, 3, 0));
+        // Append to a file, and delete it.
         let deleted = beginning_with::<Self>(DELETED, bounds(2, 2, 1));
         let raft = bounds(2, 1, 1).with_setting(Self::SETTINGS, LOG.name, 1);
         let copies = bounds(2, 1, 1).with(Limit::Duplicates, 1);
-        // These settings change nothing with one keeper and without timers. They are here for
-        // `simulate`, whose seeds choose among the values that the predefined searches use.
+
+        // A simulation chooses its settings among the values that the predefined searches use. So
+        // give it two more values here, which change nothing with one keeper and without timers.
         let set = |bounds: Bounds, setting: Setting, value| {
             bounds.with_setting(Self::SETTINGS, setting.name, value)
         };
         let (folders, removed) = (set(folders, PARITY, 1), set(removed, PATIENCE, 2));
+
         vec![
             Profile::new("copies", copies.with(Limit::Crashes, 1))
                 .finds("a duplicate message changes a file twice"),

@@ -7,10 +7,9 @@
 //! since (the first committer wins). See Elnikety, Zwaenepoel and Pedone, "Database Replication
 //! Using Generalized Snapshot Isolation", 2005.
 //!
-//! After a crash, a node's copy may be older than one that its clients have seen. So the node
-//! *distrusts* its copy: it sends all transactions through the log, until the copy has applied the
-//! first of them. To know that it has had clients, a node saves a record `Started` before its first
-//! call to the log, or before it first shows a commit to a reader.
+//! After a crash, a node's copy may be older than one that its clients have seen. So a restarted
+//! node that has had clients does not *trust* its copy. The node sends every transaction through
+//! the log, even a read or a `begin`, until the copy has applied the first of them.
 //!
 //! The store demonstrates what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL
 //! Isolation Levels", 1995), with short transactions on numbers and lists.
@@ -77,7 +76,9 @@
 // read-only transaction to the local copy, and any other to the log (`submit`). `answer_clients`
 // turns the log's outcomes into replies.
 //
-// `host.is(…)` and `has_bug(…)` are true only if that seeded bug is turned on.
+// The correct protocol has no bug turned on. `host.is(…)` tests for a seeded bug of `BUGS`, and
+// `has_bug(…)` for a real bug of an earlier release. `FIXES` lists those, so that the traces which
+// that release has recorded can still be replayed.
 
 mod bugs;
 mod open;
@@ -124,10 +125,7 @@ pub struct Mvcc {
     /// The replicated log. `held()` returns this node's copy of the versions, whose `now()` is its
     /// last commit.
     store: Subprotocol<MvccStore>,
-    /// Unused, except in the node's hash. `run --trace` records that hash after each step, and
-    /// traces from earlier releases must still match. So the field keeps the values that it had
-    /// there: the last commit that was reported to a client, and true if a later client has read an
-    /// older snapshot.
+    /// A field that only the node's hash depends on: see `note_reported_commit`.
     former_watch: (u64, bool),
     is_vacuuming: bool,
     /// The remaining operations of each split transaction, and its results so far. Only the seeded
@@ -137,8 +135,7 @@ pub struct Mvcc {
     /// a default value out of the node's hash, so that the hashes from earlier releases still
     /// match.
     open: HashedIfSet<OpenTransactions>,
-    /// True if the node has written `Saved::Started` only because it has served a reader. After a
-    /// restart, that record makes the node distrust its copy.
+    /// True if `note_reader` has saved a record since the node's start.
     has_noted_reader: HashedIfSet<bool>,
     /// With the setting `stepwise`, the simulated clients that send whole transactions as several
     /// requests.
@@ -174,7 +171,8 @@ impl Mvcc {
                 is_vacuum_refused = matches!(outcome, Outcome::Never(_));
                 continue;
             }
-            // A `begin` that went through the log can start now, because the copy has caught up.
+            // A `begin` goes through the log if the node does not trust its copy. The copy has now
+            // caught up, so the transaction can start.
             let is_begin = self.open.0.awaiting_log.remove(&request);
             match outcome {
                 Outcome::Ok(StoreResult::Committed(_)) if is_begin => self.begin(request, host),
@@ -205,57 +203,18 @@ impl Mvcc {
         results: Vec<OpResult>,
         host: &mut Host<'_, Self>,
     ) {
-        // This bug restores the behaviour of 0.5.0, whose hashes included `former_watch`.
-        if host.setup().has_bug(FORGETS_COMMITS) {
-            let (last_reported, _) = &mut self.former_watch;
-            *last_reported = self.store.held().now();
+        self.note_reported_commit(host);
+        match self.halves.iter().position(|(half, ..)| *half == request) {
+            None => self.reply(request, Reply::Done(Committed(results)), host),
+            Some(position) => self.on_half_committed(position, results, host),
         }
-
-        let half = self.halves.iter().position(|(half, ..)| *half == request);
-        let Some(half) = half else {
-            return self.reply(request, Reply::Done(Committed(results)), host);
-        };
-        // Only a seeded bug gets here: it commits the rest of the transaction separately.
-        let (_, rest, mut results_so_far) = self.halves.swap_remove(half);
-        results_so_far.extend(results);
-        if rest.is_empty() {
-            return host.answer(request, Committed(results_so_far));
-        }
-        self.halves.push((request, Vec::new(), results_so_far));
-        self.submit(request, rest, host);
-    }
-
-    /// Returns whether the node can trust its copy. For that, the copy must have every commit that
-    /// the node has ever reported or shown, even before a crash.
-    fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
-        // This is true if the node found no record `Started` at its start, or if the copy has since
-        // applied a new call of this node.
-        self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
-    }
-
-    /// Makes sure that the node distrusts its copy after a restart, even if it has never written.
-    /// Otherwise a reader after the restart could see less than the current reader.
-    fn note_reader(&mut self, host: &mut Host<'_, Self>) {
-        // The log itself saves `Started` at the node's first call.
-        let is_noted = self.store.has_ever_called() || self.has_noted_reader.0;
-        let has_commits = self.store.held().now() > 0;
-        if has_commits && !is_noted && !host.setup().has_bug(FORGETS_READS) {
-            self.has_noted_reader.0 = true;
-            host.save(replicated::Saved::Started);
-        }
-    }
-
-    /// Updates `former_watch` for a read of the snapshot after the commit `begun`.
-    fn update_former_watch(&mut self, begun: u64) {
-        let (last_reported, has_read_older) = &mut self.former_watch;
-        *has_read_older |= begun < *last_reported;
     }
 
     /// Sends a transaction that begins now to the log.
     fn submit(&mut self, id: RequestId, operations: Vec<Operation>, host: &mut Host<'_, Self>) {
         // A copy that may be outdated gives no snapshot. The transaction then takes the newest
         // snapshot at its place in the log.
-        let begun = if self.has_own_commits(host) {
+        let begun = if self.trusts_copy(host) {
             self.store.held().now()
         } else {
             NEWEST
@@ -281,6 +240,76 @@ impl Mvcc {
             self.is_vacuuming = true;
             self.call_store(VACUUM_ID, StoreCommand::Vacuum { oldest }, host);
         }
+    }
+}
+
+// Trust in the copy after a restart.
+//
+// A record `Started` on disk says that the node has had clients. The log saves it before the node's
+// first call, and `note_reader` before the node first shows a commit to a reader. A node that
+// starts without this record trusts its copy at once.
+impl Mvcc {
+    /// Returns whether the copy has every commit that the node has ever reported or shown, even
+    /// before a crash.
+    fn trusts_copy(&self, host: &Host<'_, Self>) -> bool {
+        // This is true if the node found no record `Started` at its start, or if the copy has since
+        // applied a new call of this node.
+        self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
+    }
+
+    /// Saves the record `Started`, unless the node has already done so. Otherwise a reader after a
+    /// restart could see less than the current reader.
+    fn note_reader(&mut self, host: &mut Host<'_, Self>) {
+        let is_saved = self.store.has_ever_called() || self.has_noted_reader.0;
+        let has_commits = self.store.held().now() > 0;
+        if has_commits && !is_saved && !host.setup().has_bug(FORGETS_READS) {
+            self.has_noted_reader.0 = true;
+            host.save(replicated::Saved::Started);
+        }
+    }
+}
+
+// Code that the correct protocol does not need.
+impl Mvcc {
+    /// For the seeded bug `commits-in-two-records`, holds back the last operation of a transaction.
+    fn hold_back_second_half(&mut self, request: RequestId, operations: &mut Vec<Operation>) {
+        let rest = operations.split_off(operations.len() - 1);
+        self.halves.push((request, rest, Vec::new()));
+    }
+
+    /// For the same bug, submits the second half once the first has committed, and responds once
+    /// both have. `position` is the transaction's place in `halves`.
+    fn on_half_committed(
+        &mut self,
+        position: usize,
+        results: Vec<OpResult>,
+        host: &mut Host<'_, Self>,
+    ) {
+        let (request, rest, mut results_so_far) = self.halves.swap_remove(position);
+        results_so_far.extend(results);
+        if rest.is_empty() {
+            return host.answer(request, Committed(results_so_far));
+        }
+        self.halves.push((request, Vec::new(), results_so_far));
+        self.submit(request, rest, host);
+    }
+
+    /// Records the last commit that was reported to a client, as 0.5.0 did in `former_watch`.
+    ///
+    /// `run --trace` records the node's hash after each step. The traces of that release are
+    /// replayed with this bug, and must still match. Without the bug, the field stays `(0, false)`.
+    fn note_reported_commit(&mut self, host: &Host<'_, Self>) {
+        if host.setup().has_bug(FORGETS_COMMITS) {
+            let (last_reported, _) = &mut self.former_watch;
+            *last_reported = self.store.held().now();
+        }
+    }
+
+    /// Records in `former_watch` if a client reads an older snapshot than was reported. `begun` is
+    /// the last commit of that snapshot.
+    fn note_read_snapshot(&mut self, begun: u64) {
+        let (last_reported, has_read_older) = &mut self.former_watch;
+        *has_read_older |= begun < *last_reported;
     }
 }
 
@@ -319,17 +348,19 @@ impl Protocol for Mvcc {
         }
 
         // A read-only transaction bypasses the log, if the local copy is recent enough.
-        if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
+        if operations.iter().all(Operation::is_read) && self.trusts_copy(host) {
             self.note_reader(host);
             let lag = u64::from(host.is("reads-what-has-settled"));
             let begun = self.store.held().now().saturating_sub(lag);
-            self.update_former_watch(begun);
+            self.note_read_snapshot(begun);
             // The last argument of `run` is a seeded bug, and none applies here.
             return match self.store.held().run(&operations, begun, None) {
                 Ok((results, _)) => host.answer(request, Committed(results)),
                 Err(why) => host.abort(request, why),
             };
         }
+
+        // Any other transaction goes through the log. The two branches are seeded bugs.
         if host.is("answers-before-the-log") {
             let versions = self.store.held();
             if let Ok((results, _)) = versions.run(&operations, versions.now(), None) {
@@ -337,8 +368,7 @@ impl Protocol for Mvcc {
             }
         }
         if host.is("commits-in-two-records") && operations.len() > 1 {
-            let rest = operations.split_off(operations.len() - 1);
-            self.halves.push((request, rest, Vec::new()));
+            self.hold_back_second_half(request, &mut operations);
         }
         self.submit(request, operations, host);
     }
@@ -384,6 +414,7 @@ impl Protocol for Mvcc {
     const FIXES: &'static [Fix] = bugs::FIXES;
     /// The properties need to know which node answered each transaction.
     const NOTES_WHO_ANSWERS: bool = true;
+    /// A transaction can take several requests, from `begin` to `commit`.
     const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT, STEPWISE];
     /// The code that no search reaches, for the report: the log delays its retries of large calls,
@@ -432,6 +463,7 @@ impl Protocol for Mvcc {
         ]
     }
 
+    /// Returns whether the nodes in `core`, which are up and connected, must serve clients.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.len() > cluster.size() / 2
     }
@@ -440,6 +472,7 @@ impl Protocol for Mvcc {
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         let keep = u64::from(model.bounds().setting(Self::SETTINGS, KEEP.name));
         for node in core {
+            // `believed` returns a node's state in memory.
             let versions = cluster.believed(*node).store.held();
             // A vacuum spares the last `keep` commits, and the next is due `keep.max(1)` commits
             // later. So the last vacuum must have reached at least this far.
@@ -461,11 +494,14 @@ impl Protocol for Mvcc {
         self.store.leads()
     }
 
+    /// Returns the node's position in the log and a digest of its versions, which runs compare
+    /// between nodes.
     fn copy(&self) -> Option<(u64, u64)> {
         self.store.copy()
     }
 }
 
+// The node has no messages, timers or records but those of its log, so it need not wrap them.
 impl Embeds<Node<MvccStore>> for Mvcc {
     fn message(message: replicated::Message<StoreCommand>) -> Self::Message {
         message

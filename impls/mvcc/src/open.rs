@@ -106,13 +106,13 @@ impl Mvcc {
         // After a restart, the copy may lack commits that this node has already shown to clients.
         // So send an empty transaction through the log first. Once that is applied, the copy has
         // caught up, and `answer_clients` calls this method again.
-        if !self.has_own_commits(host) {
+        if !self.trusts_copy(host) {
             self.open.0.awaiting_log.insert(request);
             return self.submit(request, Vec::new(), host);
         }
 
         // The client is about to read this copy, so reads after a restart must not show an older
-        // one. `note_reader` saves a record on disk that makes `has_own_commits` false after a
+        // one. `note_reader` saves a record on disk that makes `trusts_copy` false after a
         // restart, until the copy has caught up.
         self.note_reader(host);
         let all = &mut self.open.0.all;

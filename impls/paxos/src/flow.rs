@@ -1,27 +1,25 @@
 //! Flow control for Multi-Paxos: how much goes into one message, and when a node asks again. The
 //! *weight* of a value or a message is its size in bytes.
 //!
-//! **Long promises.** After a restart, all slots since the last snapshot are undecided, which may
-//! be millions. So a promise comes in *pages*, and the candidate asks for each page with another
-//! `Prepare` of the same ballot. The pages fit together, because the acceptor's values
-//! cannot change between them. It refuses lower ballots, and this candidate proposes nothing yet.
-//! If it accepts a value of a higher ballot, it refuses the next `Prepare`. The new leader proposes
-//! the reported values again, a page at a time.
+//! This file has only the limits. They are for three cases:
 //!
-//! **Fetches.** A lagging node asks for missing decisions with a `Fetch`, and repeats that at the
-//! leader's heartbeats. The node waits longer if it expects a long reply.
+//! - **Long promises** (in `acceptor` and `proposer`). Decisions are not stored, so a restarted
+//!   node prepares all slots since its last snapshot, which may be millions. A promise therefore
+//!   comes in *pages*, and the candidate asks for each with another `Prepare` of the same ballot.
+//! - **Fetches** (in `learner`). A lagging node asks for missing decisions with a `Fetch`, and
+//!   repeats that at the leader's heartbeats. It waits longer if it expects a long reply.
+//! - **Repeated proposals** (in `proposer`). At its heartbeats, a leader repeats the proposals that
+//!   an acceptor has not answered. It pauses after a large repetition, so that copies do not fill a
+//!   slow link.
 //!
-//! **Repeated proposals.** At its heartbeats, a leader repeats the proposals that an acceptor has
-//! not answered. After a large repetition, it skips one heartbeat for every `REPEATED_BYTES`, so
-//! that copies do not fill a slow link.
+//! The constants suit a server, and no search has messages that large. So each goes through
+//! `Config::limits()`, which leaves it unchanged on a server, and lowers it in a search:
 //!
-//! The constants suit a server, and no search has messages that large. So a search can lower them,
-//! through two methods of `limits()`. Both take a server's limit, and return the limit to use:
-//!
-//! | method | is for | on a server | in a search, for example |
-//! |---|---|---|---|
-//! | `weight(limit)` | the size of a full message | `limit` | 8 |
-//! | `partial_weight(limit)` | a threshold, such as `SLOW_PAGE_WEIGHT` | `limit` | 4, half of that, so that messages fall on both sides |
+//! | method | is for | with the setting `limit=1` |
+//! |---|---|---|
+//! | `weight` | the size of a full message | 16 bytes |
+//! | `partial_weight` | a size or a rate that a single message must be able to exceed | 8 bytes, half of a full message |
+//! | `count` | a number, such as that of heartbeats | 1 |
 //!
 //! `UNBOUNDED` and `FETCHES_BLINDLY` are not seeded bugs, although `has_bug` tests them. They
 //! restore the behaviour of earlier releases, whose traces must still replay. `UNBOUNDED` turns off
@@ -36,6 +34,10 @@ use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh, count_within};
 /// has the last slot of the sender's snapshot. A candidate of an earlier release knows no pages. It
 /// takes this value for a snapshot that it must fetch first, and so never leads with only a part of
 /// the values.
+///
+/// The pages fit together, because the acceptor's values cannot change between them. The acceptor
+/// refuses lower ballots, and this candidate proposes nothing yet. If the acceptor takes a value of
+/// a higher ballot, it refuses the next `Prepare`.
 pub(super) const MORE_PAGES: Slot = Slot::MAX;
 
 /// Marks a `Prepare` as a keep-alive, in place of its slot. The candidate is still collecting the
@@ -74,12 +76,16 @@ impl Config {
         self.limits().partial_weight(REPEATED_BYTES)
     }
 
-    /// The maximum number of slots in a page.
+    /// The maximum number of slots in a page: at most `batch_max`, the number of values in any
+    /// other message.
     ///
-    /// `Config` has no field for this, so it is derived from `chunk_max`, the size of a snapshot's
-    /// chunks. A search that splits snapshots then splits promises too. Squaring keeps a tiny value
-    /// tiny: a `chunk_max` of 1 gives pages of one slot. But it makes a server's value, such as
-    /// 4096, so large that only `batch_max` limits a page.
+    /// A search should split promises too, and a new field for that would break the programs that
+    /// build a `Config`. So the limit also depends on `chunk_max`, the size of a snapshot's chunks:
+    ///
+    /// | | `chunk_max` | its square | slots in a page |
+    /// |---|---|---|---|
+    /// | in a search that splits snapshots | 1 | 1 | 1 |
+    /// | on a server | 4,096 | too large to matter | `batch_max` |
     pub(super) fn page_slots_max(&self) -> usize {
         if self.has_bug(UNBOUNDED) {
             return usize::MAX;

@@ -62,13 +62,15 @@
 //! holds a lease and answers reads by itself. Leases use each node's monotonic clock, which must
 //! not gain more than 1% on another.
 //!
-//! - A leader keeps its role while its lease holds, even if a node returns with a higher ballot. It
-//!   then prepares a still higher one, and commands in flight have an unknown outcome.
+//! - A node that returns with a higher ballot refuses the leader, but cannot lead while the lease
+//!   holds. So the leader goes back to `Preparing` with a still higher ballot, and leads again.
+//!   Commands in flight have an unknown outcome.
 //! - A restarted node waits out the longest lease that it ever granted, even if `lease-ms` is
 //!   shorter now.
 //! - A leader that has not heard from a quorum of phase 2 for an election timeout stops renewing
-//!   its lease, and steps down when the lease ends. With `check-quorum=0`, it renews the lease with
-//!   any node that it reaches, which can block all other nodes.
+//!   its lease, and steps down when the lease ends. With `check-quorum=0`, it keeps renewing the
+//!   lease with the nodes that it reaches. These promise no other ballot, so the remaining nodes
+//!   may be too few to elect a leader.
 //!
 //! In this search, n1 starts with a lease, and a clock gains at most one tick:
 //!
@@ -80,38 +82,19 @@
 //! The search is valid, also with `--set skew=60`, which starts each clock 60 ticks ahead of the
 //! previous one. With `--drift 2`, a clock may gain two ticks, and the search is invalid.
 //!
-//! # The model
+//! The module `model` says how the model differs from a server, and which properties it checks.
 //!
-//! `tribunal list properties paxos` prints the properties, and `tribunal list profiles paxos` the
-//! predefined searches with their bounds. No bound or setting changes these differences:
+//! # The source
 //!
-//! | in the model | on servers |
+//! `lib.rs` has a node's state, its recovery, and `Paxos::step`, which passes each input to a
+//! handler. A handler collects its records and outputs in a `Step`, and `Paxos::finish` passes them
+//! to the host. The handlers are in these modules:
+//!
+//! | module | content |
 //! |---|---|
-//! | clients use one key; the setting `limit`, which makes tiny stores count as large, adds clients that write others | any number of keys |
-//! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
-//! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
-//! | quorums are numbers of nodes, a grid with two columns, or one set of weights | any grid, and any weights |
-//!
-//! Four properties, such as *Counted Promises Are True*, check that each ballot, promise,
-//! acceptance and lease that a node relies on is on the other node's disk. They fail many steps
-//! before a bug does its harm, which would hide that harm. So with most seeded bugs, they are
-//! checked only with `--property`.
-//!
-//! Every search also checks that progress stays possible once the faults end:
-//!
-//! | property | from every state in which | the cluster can still |
-//! |---|---|---|
-//! | *Catching Up* | a node leads the highest ballot | decide all proposals and answer all clients, without an election |
-//! | *Termination* | (no condition) | do the same, with elections |
-//! | *A Majority Goes On* | some node has stopped, but quorums remain | decide all proposals without that node |
-//!
-//! *Termination* implies *Nothing Is Left Behind*, below, which a search therefore checks only with
-//! `--property`.
-//!
-//! # After the faults
-//!
-//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
-//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead.
+//! | `proposer`, `acceptor`, `learner` | the three roles |
+//! | `clients`, `lease` | requests; reads without a slot |
+//! | `snapshot`, `flow` | compaction; the sizes of messages |
 
 mod acceptor;
 mod ballot;
@@ -170,9 +153,9 @@ pub struct Config {
     /// The maximum number of *parts* of a snapshot in a message. A part is one key with its value,
     /// or one client session.
     ///
-    /// A promise reports accepted values, and may need several messages too. Each has at most
-    /// `chunk_max` squared values, and at most `batch_max`. On a server, `batch_max` is the
-    /// smaller. A search has a tiny `chunk_max`, and so splits promises as well as snapshots.
+    /// This also limits the accepted values in one message of a promise: to `chunk_max` squared,
+    /// or to `batch_max` if that is less. Squaring keeps the tiny value of a search tiny, so that
+    /// the search splits promises too. But it makes a server's value too large to matter.
     pub chunk_max: usize,
     /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,
@@ -185,8 +168,9 @@ pub struct Config {
     pub compact_after: Option<u64>,
     /// The number of decided slots that a compaction keeps, for nodes that are slightly behind.
     ///
-    /// Tribunal itself also stores options in the upper 32 bits, because a new field would break
-    /// users' programs. A plain number has none of them.
+    /// This public struct cannot get new fields without breaking users' programs. So Tribunal also
+    /// stores newer seeded bugs and lowered limits in the upper 32 bits. Such a number has a tag in
+    /// its highest byte, and any number below 2⁶³ is a plain count.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
@@ -226,15 +210,13 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` was added after the enum `Wrong` was
-    /// released, so it is a flag in the upper bits of `compact_keep` instead.
+    /// Returns whether a seeded bug that has no variant in `Wrong` is turned on.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
     /// Returns the limits on the sizes of messages, queues and stores. A search can lower them, to
-    /// reach the code for full queues and long messages. They too are in the upper bits of
-    /// `compact_keep`.
+    /// reach the code for full queues and long messages.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -343,8 +325,8 @@ pub struct Paxos {
     granted: Clock,
     /// The length of the longest lease that this node may have granted.
     lease_longest: MaxLease,
-    /// The end of the lease from this node's earlier ballot. A leader whose ballot is refused
-    /// during its lease prepares a higher one, and does not give up before this time.
+    /// The end of the lease from this node's earlier ballot. Until then, the node answers a refusal
+    /// with a higher ballot, instead of becoming a follower.
     carried_lease: HashedIfSet<u64>,
     role: Role,
 }
@@ -379,6 +361,44 @@ impl Role {
         match self {
             Role::Leader(leadership) => leadership,
             _ => unreachable!("only a leader does this"),
+        }
+    }
+}
+
+/// The outputs of a step, before they are passed to the host.
+struct Step<'a> {
+    config: &'a Config,
+    clock: Clock,
+    /// True if the step has changed the promised ballot.
+    promises: bool,
+    records: Vec<Record>,
+    /// The slots in which the step has accepted values.
+    slots: BTreeSet<Slot>,
+    outputs: Outputs<Paxos>,
+}
+
+impl<'a> Step<'a> {
+    fn new(context: Context<'a, Paxos>) -> Self {
+        Step {
+            config: context.config,
+            clock: context.clock,
+            promises: false,
+            records: Vec::new(),
+            slots: BTreeSet::new(),
+            outputs: Outputs::new(),
+        }
+    }
+
+    /// Responds to a client at once (`Gate::Now`), and not only after this node's writes are
+    /// durable (`Gate::Durable`). That is safe: a quorum already has a decided value, and a refusal
+    /// promises nothing.
+    fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
+        self.outputs.answer(id, outcome, Gate::Now);
+    }
+
+    fn send_peers(&mut self, message: &Message, gate: Gate) {
+        for peer in self.config.peers() {
+            self.outputs.send_gated(peer, message.clone(), gate);
         }
     }
 }
@@ -478,44 +498,6 @@ impl Paxos {
             outputs.persist(step.records);
         }
         outputs.append(step.outputs);
-    }
-}
-
-/// The outputs of a step, before they are passed to the host.
-struct Step<'a> {
-    config: &'a Config,
-    clock: Clock,
-    /// True if the step has changed the promised ballot.
-    promises: bool,
-    records: Vec<Record>,
-    /// The slots in which the step has accepted values.
-    slots: BTreeSet<Slot>,
-    outputs: Outputs<Paxos>,
-}
-
-impl<'a> Step<'a> {
-    fn new(context: Context<'a, Paxos>) -> Self {
-        Step {
-            config: context.config,
-            clock: context.clock,
-            promises: false,
-            records: Vec::new(),
-            slots: BTreeSet::new(),
-            outputs: Outputs::new(),
-        }
-    }
-
-    /// Responds to a client at once (`Gate::Now`), and not only after this node's writes are
-    /// durable (`Gate::Durable`). That is safe: a quorum already has a decided value, and a refusal
-    /// promises nothing.
-    fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
-        self.outputs.answer(id, outcome, Gate::Now);
-    }
-
-    fn send_peers(&mut self, message: &Message, gate: Gate) {
-        for peer in self.config.peers() {
-            self.outputs.send_gated(peer, message.clone(), gate);
-        }
     }
 }
 

@@ -29,7 +29,9 @@
 //! only after that, and one with `Gate::Now` at once.
 //!
 //! With leases, followers promise no other node's ballot for a while. `excludes_rivals` is true
-//! while that keeps every other node from leading.
+//! while that keeps every other node from leading. A leader that is refused in that time does not
+//! step down, but prepares a higher ballot. The new ballot has no lease yet, so the node *carries*
+//! the end of the old lease along, for `excludes_rivals`.
 //!
 //! `config.breaks` and `config.has_bug` are true only if that deliberate bug is turned on.
 
@@ -56,6 +58,32 @@ pub(super) struct PrepareState {
     /// The highest slot up to which any of these nodes, or this one, has replaced its log by a
     /// snapshot, and that node.
     pub(super) compacted: (Slot, NodeId),
+}
+
+impl PrepareState {
+    /// Adds the values that a promise reports. In each slot, only the value with the highest ballot
+    /// can have been decided (PMS §2.2, P2c).
+    fn add_reported(&mut self, accepted: BTreeMap<Slot, Accepted>, step: &Step<'_>) {
+        for (slot, value) in accepted {
+            let known = self.reported.get(&slot);
+            let is_higher = known.is_none_or(|known| known.ballot < value.ballot);
+            if is_higher || step.config.breaks(Wrong::AdoptAnyReportedValue) {
+                self.reported.insert(slot, value);
+            }
+        }
+    }
+
+    /// Restarts the election timers of the acceptors that have sent all their pages, so that they
+    /// begin no ballot of their own. A prepare from the slot `STILL_PREPARING` has no other effect.
+    fn keep_acceptors_waiting(&self, ballot: Ballot, step: &mut Step<'_>) {
+        for node in &self.promised_by {
+            let keep_waiting = Message::Prepare {
+                ballot,
+                from: STILL_PREPARING,
+            };
+            step.outputs.send(*node, keep_waiting);
+        }
+    }
 }
 
 /// The state that only a leader has.
@@ -133,9 +161,8 @@ impl Paxos {
             round: highest + 1,
             node: config.id,
         };
-        // `on_refused` sends a leader here while its lease keeps all rivals from leading. If the
-        // new ballot is refused too, the node should try again for as long as that lease lasts. But
-        // `follow`, which promises the ballot, forgets the lease. So save its end first.
+        // This node promises its own ballot as it would any other, with `follow`. That clears the
+        // carried lease, so compute the lease's end first.
         let lease_end = self.lease_to_carry(step);
         self.follow(ballot, step);
         self.carried_lease.0 = lease_end;
@@ -159,12 +186,11 @@ impl Paxos {
     /// Handles a promise (phase 1b), or one page of it. This node asks for each further page with
     /// another prepare, from the slot after the page.
     ///
-    /// `base` is the last slot that the sender has compacted, or `MORE_PAGES` if another page
-    /// follows. `MORE_PAGES` and `STILL_PREPARING` are impossible slot numbers. They serve as
-    /// flags, because the format of the released messages cannot get new fields.
+    /// `base` is the last slot that the sender has compacted. The released messages cannot get new
+    /// fields, so the impossible slot `MORE_PAGES` says instead that another page follows.
     pub(super) fn on_promise(
         &mut self,
-        from: NodeId,
+        sender: NodeId,
         ballot: Ballot,
         base: Slot,
         accepted: BTreeMap<Slot, Accepted>,
@@ -181,43 +207,24 @@ impl Paxos {
 
         let after_page = accepted.last_key_value().map(|(slot, _)| slot + 1);
         let weight: u64 = accepted.values().map(|it| it.command.weight()).sum();
-
-        // In each slot, only the value with the highest ballot can have been decided (PMS §2.2,
-        // P2c).
-        for (slot, value) in accepted {
-            let known = preparing.reported.get(&slot);
-            let is_higher = known.is_none_or(|known| known.ballot < value.ballot);
-            if is_higher || step.config.breaks(Wrong::AdoptAnyReportedValue) {
-                preparing.reported.insert(slot, value);
-            }
-        }
+        preparing.add_reported(accepted, step);
 
         // The promise counts only with its last page.
-        if base == MORE_PAGES {
-            if let Some(next) = after_page {
-                let prepare = Message::Prepare { ballot, from: next };
-                step.outputs.send(from, prepare);
-                step.outputs.set_timer(Timer::Election, Span::Election);
-            }
-
-            // A page of many bytes (`weight`) is slow to arrive. Tell the acceptors that have sent
-            // all their pages to keep waiting, or they would begin a ballot of their own. A prepare
-            // from the slot `STILL_PREPARING` asks for nothing, and only restarts their timers.
-            if step.config.is_slow_page(weight) {
-                for node in &preparing.promised_by {
-                    let keep_waiting = Message::Prepare {
-                        ballot,
-                        from: STILL_PREPARING,
-                    };
-                    step.outputs.send(*node, keep_waiting);
-                }
-            }
-            return;
+        let is_last_page = base != MORE_PAGES;
+        if is_last_page {
+            preparing.promised_by.insert(sender);
+            preparing.compacted = preparing.compacted.max((base, sender));
+            return self.lead_if_promised(step);
         }
 
-        preparing.promised_by.insert(from);
-        preparing.compacted = preparing.compacted.max((base, from));
-        self.lead_if_promised(step);
+        if let Some(next) = after_page {
+            let prepare = Message::Prepare { ballot, from: next };
+            step.outputs.send(sender, prepare);
+            step.outputs.set_timer(Timer::Election, Span::Election);
+        }
+        if step.config.is_slow_page(weight) {
+            preparing.keep_acceptors_waiting(ballot, step);
+        }
     }
 
     /// Becomes leader once a quorum has promised, and this node has all slots that other nodes have
@@ -260,7 +267,7 @@ impl Paxos {
         let recovered = last.max(self.decided);
 
         self.leader = Some(step.config.id);
-        // A leader installs no snapshot, so drop any that is partly received.
+        // A leader installs no snapshot, so drop the chunks of any that is still arriving.
         self.arriving = None;
         self.role = Role::Leader(Leadership {
             next: first,
@@ -305,10 +312,13 @@ impl Paxos {
         }
 
         let (backlog, config) = (&mut leadership.backlog.0, step.config);
-        let mut count = config.count_fitting(backlog.iter(), config.page_slots_max());
-        if config.breaks(Wrong::GapsLeftOpen) {
-            count = backlog.len();
-        }
+        let count = if config.breaks(Wrong::GapsLeftOpen) {
+            // This bug moves `next` past the gap after the first page, so a second page would get
+            // the wrong slots.
+            backlog.len()
+        } else {
+            config.count_fitting(backlog.iter(), config.page_slots_max())
+        };
         let page = backlog.drain(..count).map(|value| (value, None)).collect();
         if backlog.is_empty() {
             // The backlog may have been huge after a restart, so free its memory.
@@ -379,6 +389,7 @@ impl Paxos {
             values.push(command);
         }
 
+        // Accept the values as an acceptor, which puts them into this node's log.
         self.accept(self.promised, first, &values, step);
         // The ballot is already durable, so a proposal need not wait for this node's disk.
         let accept = self.accept_message(first, values);
@@ -501,12 +512,11 @@ impl Paxos {
     /// many as fit into one message.
     fn propose_again(&mut self, to: NodeId, step: &mut Step<'_>) {
         let leadership = self.role.leadership_mut();
-        // Skip a resting acceptor, and count its rest down. The entry is gone after the last skip.
-        if let Some(rest) = leadership.rests.0.remove(&to) {
-            leadership
-                .rests
-                .0
-                .extend((rest > 1).then(|| (to, rest - 1)));
+        // Skip a resting acceptor, and count its rest down.
+        let rests = &mut leadership.rests.0;
+        if let Some(rest) = rests.get_mut(&to) {
+            *rest -= 1;
+            rests.retain(|_, rest| *rest > 0);
             return;
         }
 
@@ -514,6 +524,7 @@ impl Paxos {
         let missing = leadership.open.iter().find(is_missing);
         if let Some((&first, _)) = missing {
             let last = leadership.next - 1;
+            // Read the proposed values from this node's log.
             let commands = self.batch(first, last, step.config);
             self.rest_after_repeating(to, commands.weight(), step);
             let accept = self.accept_message(first, commands);
@@ -575,6 +586,8 @@ impl Paxos {
         let mut heard = std::mem::take(&mut leadership.heard);
         heard.insert(step.config.id);
         let has_heard_quorum = step.config.quorums.is_quorum(Phase::Two, &heard);
+        // A leader whose messages arrive, but that hears no replies, would otherwise renew its
+        // lease forever, and keep the other nodes from electing a leader.
         leadership.has_lost_quorum.0 = !has_heard_quorum && !step.config.has_bug(RENEWS_LEASE);
 
         if has_heard_quorum || self.excludes_rivals(step.config, step.clock) {

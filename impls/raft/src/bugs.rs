@@ -39,7 +39,7 @@ use tribunal_machine::later_bugs::LaterBug;
 
 // A `LaterBug` is a bug that was added after `Wrong` was released. A new variant of that public
 // enum would break users' programs, so such a bug is a bit in the node's configuration instead. The
-// number selects the bit.
+// number selects the bit. The bits 3 to 8 are taken by the switches at the end of this file.
 pub(crate) const LEARNER_AHEAD: LaterBug = LaterBug::new(0, "learner-ahead-of-voters");
 pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms-read-round");
 pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
@@ -55,29 +55,14 @@ pub(crate) const LATER_BUGS: &[LaterBug] = &[
     KEEPS_REFUSED_ADDRESS,
 ];
 
-// These further bits are not seeded bugs. Each restores a behaviour of an earlier release, which
-// only cost time or memory. A server can record its inputs and outputs in a trace, and the replay
-// of an old trace gets the same outputs only if it follows the rules of that release.
-pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
-pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
-pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
-pub(crate) const IGNORES_SILENCE: LaterBug = LaterBug::new(6, "change-counts-silent-voters");
-pub(crate) const NEEDS_LEVEL: LaterBug = LaterBug::new(7, "promotion-needs-level-learner");
-pub(crate) const ORDERS_BLINDLY: LaterBug = LaterBug::new(8, "transfer-orders-silent-node");
-
 wrong_versions! {
     /// The catalogue, by name.
     pub const BUGS = [
         // This bug has no `run_args`, because runs do not find it often enough. After a truncation,
         // the new entries must fit below the old end of the log. Then all nodes must crash while
         // only the leader has synced those entries.
-        //
-        // The best attempt found the bug in 8 of 12 runs of 60 s, and the correct version was valid
-        // in 8 of 8. It had partitions of the leader for 400 ms, kills of all nodes at any time,
-        // 300 clients, and disks of 10 to 60 ms. Crashes right after a chosen output did worse,
-        // because they happen before much is acknowledged. The outputs were an acknowledgement that
-        // leaves before the disk write (`--crash-after early-send:append-reply`), a response to a
-        // client (`answer`), and a durable truncation (`persist:truncate-from`).
+        // only the leader has synced those entries. The best attempt is described at the end of
+        // this file.
         AckAboveDurableIndex = "ack-above-durable-index" {
             about: "a follower whose log was truncated still considers all indexes up to the old end durable, and acknowledges new entries there before they are written",
             source: "rabbitmq/ra#637",
@@ -215,9 +200,17 @@ wrong_versions! {
                 --crash-after early-answer --fault-interval 900ms --fault-lasts 250ms \
                 --disk-jitter 60ms --election-timeout 200ms --concurrency 20",
         }
-        // An earlier leader has promoted the learner n4, but only n2 has that entry, so n2 needs
-        // n4's vote. Then n4 gets an entry of a later term, and refuses that vote, because its own
-        // log is newer. But n4 never stands itself, because its log says that it is a learner.
+        // Take the voters n1, n2 and n3, and the learner n4:
+        //
+        // 1. A leader promotes n4, but only n2 gets that entry.
+        // 2. The leader of the next term lacks the promotion. It sends its first entry only to n4,
+        //    and stops.
+        //
+        // | node | its log ends with | so it cannot lead, because |
+        // |---|---|---|
+        // | n2 | the promotion | it needs three of four votes, and n4 refuses its older log |
+        // | n4 | the entry of the later term | its log says that it is a learner |
+        // | the other running voter | neither | it needs the vote of n2, whose log is longer |
         "learner-ahead-of-voters" {
             about: "a new leader sends its first entry to a learner before it is committed; the learner then refuses a voter that has its promotion, but cannot stand itself",
             source: "own: Tribunal's Raft up to 0.4.0",
@@ -388,6 +381,13 @@ wrong_versions! {
             source: "etcd-io/etcd#22442",
             property: "Log Matching",
         }
+        // A node whose removal is not committed may still be needed as a leader. For example:
+        //
+        // 1. n1 starts as the only voter, adds n2, and promotes it.
+        // 2. n1 removes n2 again, but loses that entry in a crash. Only n2 has it.
+        // 3. n2 restarts, and forgets that its promotion was committed. So it finds itself in
+        //    neither the latest nor the committed membership, and never stands.
+        // 4. n1 needs the vote of n2, which refuses because its own log is longer.
         "restarted-leaver-never-stands" {
             about: "a node with its own uncommitted removal stands only as a voter of the committed membership, which a restart sets back; its longer log then blocks all elections",
             source: "own: Tribunal's Raft up to 0.4.0",
@@ -571,6 +571,29 @@ wrong_versions! {
         }
     ];
 }
+
+// These switches are not seeded bugs, although they use the bits of a `LaterBug`. Each restores a
+// behaviour of an earlier release that was safe, but cost time, memory or availability. A server
+// can record its inputs and outputs in a trace, and the replay of an old trace gets the same
+// outputs only if it follows the rules of that release. `FIXES` in `server.rs` describes each
+// switch.
+pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
+pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
+pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
+pub(crate) const IGNORES_SILENCE: LaterBug = LaterBug::new(6, "change-counts-silent-voters");
+pub(crate) const NEEDS_LEVEL: LaterBug = LaterBug::new(7, "promotion-needs-level-learner");
+pub(crate) const ORDERS_BLINDLY: LaterBug = LaterBug::new(8, "transfer-orders-silent-node");
+
+// The best attempt to find `ack-above-durable-index` with `run` had partitions of the leader for
+// 400 ms, kills of all nodes at any time, 300 clients, and disks of 10 to 60 ms. It found the bug
+// in 8 of 12 runs of 60 s, and the correct version was valid in 8 of 8.
+//
+// Crashes at these trigger points (`--crash-after`) did worse, because they come before much is
+// acknowledged:
+//
+// - `early-send:append-reply`: an acknowledgement leaves before the disk write.
+// - `answer`: a client gets a response.
+// - `persist:truncate-from`: a truncation is durable.
 
 #[cfg(test)]
 mod tests {

@@ -39,6 +39,9 @@
 //! # Ok::<(), tribunal_search::CheckError>(())
 //! ```
 //!
+//! The module `model` says how the model differs from a server, and which properties it
+//! checks.
+//!
 //! # The source
 //!
 //! `lib.rs` has a node's state, its recovery, and `Raft::step`, which passes each input to a
@@ -52,49 +55,6 @@
 //! | `clients`, `reads` | requests and their execution; reads without the log |
 //! | `snapshot` | compaction, and sending snapshots |
 //! | `membership`, `roster` | changes of the members; the addresses of added nodes |
-//!
-//! # The model
-//!
-//! `tribunal list properties raft` prints the properties, and `tribunal list profiles raft` the
-//! predefined searches with their bounds. The system `raft-election` is the same code without
-//! clients, so its check covers more elections, and *Termination*.
-//!
-//! The model differs from a server in these ways. The names in code font are settings, for `--set`.
-//!
-//! - Clients use one key, and the store never evicts their sessions.
-//! - A search never fills a server's queues and messages, or builds a large store. `limit=1` lowers
-//!   all such thresholds to one item, so that their code is checked too. Extra clients then write
-//!   other keys and open sessions.
-//! - Servers have `pre-vote` and `check-quorum` on. Most predefined searches leave them off,
-//!   because each multiplies the number of states. The further searches that a default check
-//!   generates have both on.
-//! - A real leader refuses a membership change if the new majority needs a node that has stopped
-//!   replying. The model does so only with `count-silence`.
-//! - With `spares`, the last nodes start outside the cluster and know no members, like a server
-//!   with `--join`. An operator can add such a node with its address, or with a mistyped one. That
-//!   tests which address the members record. The model's network reaches the node in both cases.
-//!
-//! ## With a seeded bug
-//!
-//! A search ends at its first violation. With a seeded bug, that should be the harm that the bug is
-//! known for, such as a lost write. Two groups of properties could fail earlier, so they are then
-//! checked only if `--property` names them:
-//!
-//! - With most seeded bugs, the properties whose names end in *Are True*. They compare what a node
-//!   believes about other nodes with their disks.
-//! - With a bug that breaks safety, the liveness properties.
-//!
-//! All properties stay on with the bugs `refusal-confirms-read-round`,
-//! `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a stale read and two deadlocks
-//! that this Raft had up to 0.4.0. No predefined search finds these three, but generated searches
-//! and simulations do.
-//!
-//! # After the faults
-//!
-//! A simulation is one random execution of the model. At its end, faults stop, and the links of all
-//! or some nodes are healed. *Nothing Is Left Behind* then requires that every healed member
-//! catches up with the leader. With `check-quorum`, no node that is still cut off may lead. The
-//! predefined search `left-behind` checks the same from each of its states, with all nodes healed.
 
 mod bugs;
 mod clients;
@@ -164,8 +124,9 @@ pub struct Config {
     /// The number of committed entries that a compaction keeps, for followers that are slightly
     /// behind.
     ///
-    /// This public struct cannot get new fields without breaking users' programs. So the upper bits
-    /// of this number can also carry the newer seeded bugs, and the thresholds that a model lowers.
+    /// This public struct cannot get new fields without breaking users' programs. So Tribunal also
+    /// stores newer seeded bugs and lowered thresholds in the upper 32 bits. Such a number has a
+    /// tag in its highest byte, and any number below 2⁶³ is a plain count.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
@@ -198,14 +159,13 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` was added after the public enum `Wrong` was
-    /// released, so it is a bit of `compact_keep` instead of a variant.
+    /// Returns whether a seeded bug that has no variant in `Wrong` is turned on.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
     /// Returns the thresholds for full queues, long messages and large stores. They are those of a
-    /// server, unless a model has put lower ones into `compact_keep`.
+    /// server, unless a model has lowered them.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -379,6 +339,61 @@ struct PeerProgress {
     silence: HashedIfSet<u8>,
 }
 
+/// The outputs of a step, before they are passed to the host.
+struct Step<'a> {
+    config: &'a Config,
+    /// True if the step has changed the term or the vote. `Raft::finish` then adds their record.
+    vote_changed: bool,
+    /// The records for the next persist.
+    records: Vec<Record>,
+    /// The first index of the log that `records` change.
+    log_from: Option<u64>,
+    /// The finished persists, each with the first log index that it changes. Only a seeded bug
+    /// makes more than one.
+    persists: Vec<(Option<u64>, Vec<Record>)>,
+    outputs: Outputs<Raft>,
+}
+
+impl<'a> Step<'a> {
+    fn new(config: &'a Config) -> Self {
+        Step {
+            config,
+            vote_changed: false,
+            records: Vec::new(),
+            log_from: None,
+            persists: Vec::new(),
+            outputs: Outputs::new(),
+        }
+    }
+
+    /// Adds a record that changes the log from `index` on.
+    fn persist_log(&mut self, index: u64, record: Record) {
+        self.mark_log_changed(index);
+        self.records.push(record);
+    }
+
+    /// Notes that the entries from `index` on are not durable until this step's persist is.
+    fn mark_log_changed(&mut self, index: u64) {
+        self.log_from = Some(self.log_from.map_or(index, |from| from.min(index)));
+    }
+
+    /// Turns the records so far into a persist. Later records go into another persist.
+    fn split_persist(&mut self) {
+        let records = std::mem::take(&mut self.records);
+        let log_from = self.log_from.take();
+        if !records.is_empty() {
+            self.persists.push((log_from, records));
+        }
+    }
+
+    /// Responds to a client without waiting for this node's disk. A result rests only on committed
+    /// entries, which a majority already has on disk. A refusal promises nothing that a crash could
+    /// undo.
+    fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
+        self.outputs.answer(id, outcome, Gate::Now);
+    }
+}
+
 impl Raft {
     /// A description in one sentence.
     pub const ABOUT: &'static str = "replicated log with one leader per term, linearizable reads \
@@ -544,61 +559,6 @@ impl Leadership {
     }
 }
 
-/// The outputs of a step, before they are passed to the host.
-struct Step<'a> {
-    config: &'a Config,
-    /// True if the step has changed the term or the vote. `Raft::finish` then adds their record.
-    vote_changed: bool,
-    /// The records for the next persist.
-    records: Vec<Record>,
-    /// The first index of the log that `records` change.
-    log_from: Option<u64>,
-    /// The finished persists, each with the first log index that it changes. Only a seeded bug
-    /// makes more than one.
-    persists: Vec<(Option<u64>, Vec<Record>)>,
-    outputs: Outputs<Raft>,
-}
-
-impl<'a> Step<'a> {
-    fn new(config: &'a Config) -> Self {
-        Step {
-            config,
-            vote_changed: false,
-            records: Vec::new(),
-            log_from: None,
-            persists: Vec::new(),
-            outputs: Outputs::new(),
-        }
-    }
-
-    /// Adds a record that changes the log from `index` on.
-    fn persist_log(&mut self, index: u64, record: Record) {
-        self.mark_log_changed(index);
-        self.records.push(record);
-    }
-
-    /// Notes that the entries from `index` on are not durable until this step's persist is.
-    fn mark_log_changed(&mut self, index: u64) {
-        self.log_from = Some(self.log_from.map_or(index, |from| from.min(index)));
-    }
-
-    /// Turns the records so far into a persist. Later records go into another persist.
-    fn split_persist(&mut self) {
-        let records = std::mem::take(&mut self.records);
-        let log_from = self.log_from.take();
-        if !records.is_empty() {
-            self.persists.push((log_from, records));
-        }
-    }
-
-    /// Responds to a client without waiting for this node's disk. A result rests only on committed
-    /// entries, which a majority already has on disk. A refusal promises nothing that a crash could
-    /// undo.
-    fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
-        self.outputs.answer(id, outcome, Gate::Now);
-    }
-}
-
 impl Machine for Raft {
     const NAME: &'static str = "raft";
     const FORMAT: u32 = 3;
@@ -628,6 +588,8 @@ impl Machine for Raft {
                 let calls = durable.log.calls_between(previous.head.last.index, last);
                 let mut resolved = compaction::resolve(snapshot, previous, calls);
                 if compaction::is_recipe(snapshot) {
+                    // The commands rebuild only the store. Add the roster as a last part, as the
+                    // snapshot in memory has it.
                     let roster = roster::roster_up_to(previous, &durable.log, last);
                     resolved.parts.extend(roster.as_ref().map(roster::to_part));
                 }
@@ -697,13 +659,16 @@ impl Machine for Raft {
         roster::latest_roster(&durable.snapshot, &durable.log)
     }
 
-    /// Tells the host how to treat a node that starts with an empty data folder.
+    /// Tells the host how to treat a node that starts with an empty data folder, and so may have
+    /// lost its votes and entries.
     ///
-    /// The node may have lost its votes and entries. Its peers notice such a loss and refuse the
-    /// node, so it cannot reach a majority. But a node that is configured as the sole voter is a
-    /// majority by itself, and would answer from its empty store. The cluster may have grown since
-    /// its first start. So if the host knows of any peers, it refuses clients until one of them has
-    /// accepted the node.
+    /// Each folder has a random id, which the peers remember. They refuse a node that returns with
+    /// another id, so it cannot reach a majority. That is enough, except for a sole voter.
+    ///
+    /// Say that n1 was configured alone, the cluster has grown to three nodes, and n1 then loses
+    /// its folder. By its configuration, n1 is a majority, and would answer from its empty store.
+    /// So the host of a sole voter that has peers refuses clients until a peer has accepted the
+    /// node.
     fn folder_guard(config: &Config) -> FolderGuard {
         let is_sole_voter = config.voters.iter().eq([&config.id]);
         FolderGuard::for_node(is_sole_voter)

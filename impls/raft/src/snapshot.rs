@@ -1,38 +1,15 @@
 //! Raft's snapshots and log compaction. §n cites the Raft paper; this is its §7.
 //!
 //! A snapshot is the state of the replicated store after some committed entry. It consists of a
-//! `Head` and a list of small *parts*: one for each key, and one for each client session. A
-//! compaction takes a snapshot, and deletes entries that it covers. The last deleted entry is the
-//! *base* of the log.
+//! `Head` and a list of small *parts*: one for each key, one for each client session, and one for
+//! the *roster*, which has the addresses of added nodes.
 //!
-//! # Taking a snapshot
+//! The file has two halves. A node takes a snapshot, and deletes the entries that it covers. A
+//! leader sends its snapshot to a follower that needs deleted entries.
 //!
-//! - `compact` copies a small store in one step, and writes the copy to disk.
-//! - `compact_gradually` copies a large store a few keys at a time ([`compaction`]), so that the
-//!   node does not pause. It writes only a *recipe* to disk: a record that means "apply the log up
-//!   to this entry to the previous snapshot". The code that reads the records (`Machine::apply`)
-//!   does that first, and only then deletes the entries.
-//!
-//! In both cases, one record changes the snapshot and the base, so a crash cannot separate them.
-//!
-//! # Sending a snapshot
-//!
-//! If a follower needs entries that the leader has deleted, the leader sends its snapshot, one
-//! *chunk* of parts at a time. Each chunk identifies its snapshot. The leader finishes sending a
-//! snapshot even if it compacts its log again meanwhile: otherwise, it might never finish. With a
-//! large snapshot, it also keeps the entries that follow the snapshot. Otherwise, the follower
-//! would need the next snapshot, and never reach the log.
-//!
-//! A snapshot contains only committed entries. So at the follower, it replaces only entries that
-//! are missing or were never committed.
-//!
-//! A snapshot also carries the *roster*: the addresses of the nodes that were added to the cluster.
-//! The `round` in messages numbers the leader's checks that it still leads, on which its reads
-//! wait.
-//!
-//! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on.
-//! `COMPACTS_AT_ONCE` is no real bug: it restores the compaction of earlier releases, so that their
-//! recorded traces can be replayed.
+//! `config.breaks` tests for a seeded bug in the field `config.bug`. `config.has_bug` tests for a
+//! flag, here only `COMPACTS_AT_ONCE`. That flag restores the compaction of earlier releases, so
+//! that their recorded traces can be replayed.
 
 use std::sync::Arc;
 
@@ -53,17 +30,10 @@ use tribunal_machine::weight::Weigh;
 
 /// The state of the replicated object after some entry of the log.
 pub type Snapshot = snapshot::Snapshot<Head>;
-/// A chunk of a snapshot.
+/// Some consecutive parts of a snapshot, which travel in one message.
 pub type Chunk = snapshot::Chunk<Head>;
 /// A snapshot of which only the first chunks have arrived.
 pub(super) type Arriving = snapshot::Arriving<Head>;
-
-/// The number of committed entries that an automatic compaction leaves in the log. The public
-/// `Config` cannot get new fields, so the upper bits of `compact_keep` may hold other data, which
-/// `unmarked` removes.
-fn entries_to_keep(config: &Config) -> u64 {
-    unmarked(config.compact_keep)
-}
 
 /// Identifies a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -76,83 +46,20 @@ pub struct Head {
     pub membership_index: u64,
 }
 
-/// The progress of sending a snapshot to one follower.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct SnapshotSend {
-    snapshot: Arc<Snapshot>,
-    /// The number of parts that the follower has acknowledged.
-    arrived: u64,
+/// The number of committed entries that an automatic compaction leaves in the log. `unmarked`
+/// removes the flags and the lowered limits, which share this number.
+fn entries_to_keep(config: &Config) -> u64 {
+    unmarked(config.compact_keep)
 }
 
-impl SnapshotSend {
-    /// The index of the last entry that the snapshot contains.
-    pub(super) fn ends_at(&self) -> u64 {
-        self.snapshot.head.last.index
-    }
-}
-
-impl PeerProgress {
-    /// The next chunk of the snapshot that is being sent, or the first of the latest one.
-    pub(super) fn next_chunk(&mut self, latest: &Arc<Snapshot>, config: &Config) -> Chunk {
-        let sending = self.sending.get_or_insert_with(|| SnapshotSend {
-            snapshot: latest.clone(),
-            arrived: 0,
-        });
-        let (snapshot, bytes_max) = (&sending.snapshot, config.message_weight_max());
-        snapshot.chunk_within(sending.arrived, config.chunk_max, bytes_max)
-    }
-
-    /// The index after which the follower needs the log.
-    fn needs_after(&self) -> u64 {
-        let sending = self.sending.as_ref();
-        sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
-    }
-
-    /// Handles the follower's reply to a chunk. If the reply is about the chunk in flight, the next
-    /// chunk may be sent. All other replies are ignored: if a duplicate of an earlier reply
-    /// counted, all later chunks would be sent twice.
-    ///
-    /// A chunk of more than a few entries' size is *long*: too large to be repeated at each
-    /// heartbeat. Instead, the heartbeat sends a *probe*: an empty chunk that begins where the long
-    /// one ends. Say that the long chunk in flight begins after 10 parts, and ends after 20:
-    ///
-    /// | `offset` | `arrived` | the reply is to | effect |
-    /// |---|---|---|---|
-    /// | 10 | 20 | the chunk in flight | continue from 20 |
-    /// | 20 | 20 | its probe | continue from 20 |
-    /// | 20 | 10 | its probe, and the chunk was lost | continue from 10 |
-    /// | 10 | 10 | a probe of the previous chunk | ignored |
-    /// | 0 | 10 | the previous chunk | ignored |
-    fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
-        let is_chunk_long = self.long_end().is_some();
-        // The end of the long chunk in flight, once a probe for it was sent.
-        let probed_end = self.probed_end();
-        let Some(sending) = &mut self.sending else {
-            return;
-        };
-
-        let is_same_snapshot = receipt.of == sending.snapshot.head.last;
-        let answers_previous_probe = is_chunk_long && receipt.arrived == receipt.offset;
-        let answers_chunk = receipt.offset == sending.arrived && !answers_previous_probe;
-        let answers_probe = probed_end == Some(End::Parts(receipt.offset));
-        if is_same_snapshot && (answers_chunk || answers_probe) {
-            sending.arrived = receipt.arrived;
-            self.end_flight();
-        }
-    }
-}
-
-/// A follower's reply to a chunk while parts are missing.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ChunkAck {
-    /// The last entry of the snapshot.
-    pub of: Position,
-    /// The number of parts before the chunk.
-    pub offset: u64,
-    /// The number of parts that have arrived; less than `offset` if the follower has lost some.
-    pub arrived: u64,
-}
-
+// Taking a snapshot. The last entry that a compaction deletes is the *base* of the log.
+//
+// - `compact` copies a small store in one step, and writes the copy to disk.
+// - `compact_gradually` copies a large store a few keys at a time, so that the node does not pause.
+//   It writes only a *recipe* to disk: a record that means "apply the log up to this entry to the
+//   previous snapshot". `Machine::apply` does that first, and only then deletes the entries.
+//
+// In both cases, one record changes the snapshot and the base, so a crash cannot separate them.
 impl Raft {
     /// Handles a request to replace all applied entries, except the last `keep`, with a snapshot.
     ///
@@ -187,12 +94,11 @@ impl Raft {
             return;
         }
 
-        // A gradual compaction writes only a recipe, from which `Machine::apply` builds the
-        // snapshot on disk. That code knows nothing of seeded bugs. So its snapshot would lack a
-        // bug's mistake, and differ from the one in memory. A node with a bug therefore compacts in
-        // one step.
-        let may_be_gradual = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        if may_be_gradual && compaction::is_large_within(&self.store, config.limits()) {
+        // A seeded bug may make a mistake in the snapshot in memory. A recipe would leave that
+        // mistake out of the snapshot on disk, so a node with such a bug compacts in one step.
+        let has_seeded_bug = config.bug.is_some();
+        let must_be_at_once = has_seeded_bug || config.has_bug(COMPACTS_AT_ONCE);
+        if !must_be_at_once && compaction::is_large_within(&self.store, config.limits()) {
             self.compact_gradually(compact_after, step);
         } else if self.commit - self.log.base().index >= compact_after {
             let extra_parts = Vec::new();
@@ -238,8 +144,9 @@ impl Raft {
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
 
-        // Write only a recipe. To apply the log as this node did, its reader needs the number of
-        // sessions that the store begins with, and their maximum.
+        // Write only a recipe. To apply the log as this node did, its reader needs the maximum
+        // number of sessions, and the number that are open from the start. A model opens some in
+        // advance, to spare its clients those steps.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
@@ -298,7 +205,98 @@ impl Raft {
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
     }
+}
 
+// Sending and installing a snapshot.
+//
+// The leader sends one chunk at a time, and each chunk identifies its snapshot. The leader finishes
+// a snapshot even if it compacts its log again meanwhile, or it might never finish. With a large
+// snapshot, it also keeps the entries that follow (`needed_by_followers`), or the follower would
+// need the next snapshot, and never reach the log.
+//
+// The `round` in messages numbers the leader's checks that it still leads, on which its reads wait.
+
+/// The progress of sending a snapshot to one follower.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct SnapshotSend {
+    snapshot: Arc<Snapshot>,
+    /// The number of parts that the follower has acknowledged.
+    arrived: u64,
+}
+
+impl SnapshotSend {
+    /// The index of the last entry that the snapshot contains.
+    pub(super) fn ends_at(&self) -> u64 {
+        self.snapshot.head.last.index
+    }
+}
+
+/// A follower's reply to a chunk while parts are missing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ChunkAck {
+    /// The last entry of the snapshot.
+    pub of: Position,
+    /// The number of parts before the chunk.
+    pub offset: u64,
+    /// The number of parts that have arrived; less than `offset` if the follower has lost some.
+    pub arrived: u64,
+}
+
+impl PeerProgress {
+    /// The next chunk of the snapshot that is being sent, or the first of the latest one.
+    pub(super) fn next_chunk(&mut self, latest: &Arc<Snapshot>, config: &Config) -> Chunk {
+        let sending = self.sending.get_or_insert_with(|| SnapshotSend {
+            snapshot: latest.clone(),
+            arrived: 0,
+        });
+        let (snapshot, bytes_max) = (&sending.snapshot, config.message_weight_max());
+        snapshot.chunk_within(sending.arrived, config.chunk_max, bytes_max)
+    }
+
+    /// The index after which the follower needs the log.
+    fn needs_after(&self) -> u64 {
+        let sending = self.sending.as_ref();
+        sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
+    }
+
+    /// Handles the follower's reply to a chunk. If the reply is about the chunk in flight, the next
+    /// chunk may be sent. All other replies are ignored: if a duplicate of an earlier reply
+    /// counted, all later chunks would be sent twice.
+    ///
+    /// A chunk of more than a few entries' size is *long*: too large to be repeated at each
+    /// heartbeat. Instead, the heartbeat sends a *probe*: an empty chunk that begins where the long
+    /// one ends. The module `flow` tracks both. Say that the long chunk in flight begins after 10
+    /// parts, and ends after 20:
+    ///
+    /// | `offset` | `arrived` | the reply is to | effect |
+    /// |---|---|---|---|
+    /// | 10 | 20 | the chunk in flight | continue from 20 |
+    /// | 20 | 20 | its probe | continue from 20 |
+    /// | 20 | 10 | its probe, and the chunk was lost | continue from 10 |
+    /// | 10 | 10 | a probe of the previous chunk | ignored |
+    /// | 0 | 10 | the previous chunk | ignored |
+    fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
+        let is_chunk_long = self.long_end().is_some();
+        let answers_probe = self.probed_end() == Some(End::Parts(receipt.offset));
+        let Some(sending) = &mut self.sending else {
+            return;
+        };
+
+        // The chunk in flight and a probe of the previous chunk have the same offset. Only the
+        // chunk adds parts.
+        let has_offset_of_chunk = receipt.offset == sending.arrived;
+        let has_added_parts = receipt.arrived != receipt.offset;
+        let answers_chunk = has_offset_of_chunk && (has_added_parts || !is_chunk_long);
+
+        let is_same_snapshot = receipt.of == sending.snapshot.head.last;
+        if is_same_snapshot && (answers_chunk || answers_probe) {
+            sending.arrived = receipt.arrived;
+            self.end_flight();
+        }
+    }
+}
+
+impl Raft {
     pub(super) fn send_chunk(&self, to: NodeId, chunk: Chunk, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
@@ -386,7 +384,9 @@ impl Raft {
         step.outputs.send(to, reply);
     }
 
-    /// Replaces the object with a complete snapshot (§7, Figure 13, rules 6 to 8).
+    /// Replaces the object with a complete snapshot (§7, Figure 13, rules 6 to 8). A snapshot has
+    /// only committed entries, so it replaces only entries that are missing or were never
+    /// committed.
     fn install(&mut self, snapshot: Snapshot, step: &mut Step<'_>) {
         let head = &snapshot.head;
         let last = head.last;
@@ -406,7 +406,9 @@ impl Raft {
         }
         self.memberships.forget_below(self.commit);
 
-        // No part of the log counts as durable until the snapshot is.
+        // Until the snapshot is on disk, the disk may have other entries at the indexes that it
+        // covers. The durable entries are tracked as a prefix of the log, so none of them counts in
+        // that time, not even one that stays.
         step.mark_log_changed(self.log.base().index + 1);
         if step.config.breaks(Wrong::SnapshotKeepsConflictingSuffix) && is_log_discarded {
             return self.set_snapshot_keeping_conflicts(snapshot, step);

@@ -119,10 +119,10 @@
 //! - A message has two transactions or two parts of a snapshot, where a server has 512 (the settings
 //!   `batch` and `chunk`).
 //! - Servers have `check-quorum` and `settle-late` on; with the latter, an election waits a moment
-//!   for a better vote. Most predefined searches have both off. A check also generates searches
-//!   that have both on, and that try each pair of settings and kinds of event. But the timer that
-//!   ends the wait for a better vote is not part of these pairs, because the searches would be too
-//!   large. The search `failover` and the simulations cover that timer.
+//!   for a better vote. Most predefined searches have both off. The further searches that a check
+//!   generates have both on, and each adds a pair of features, such as a crash and a compaction.
+//!   None of those features lets the wait for a better vote expire, because the searches would be
+//!   too large. The search `failover` and the simulations do.
 //! - In a search, a node that stops breaks its sessions. Only simulations have nodes that stay silent
 //!   forever. Without `check-quorum` a leader would wait for them, so such a simulation ends with all
 //!   nodes healed.
@@ -221,9 +221,11 @@ pub struct Config {
     /// The number of committed transactions that a compaction keeps, for followers that are
     /// slightly behind.
     ///
-    /// This public struct cannot get new fields without breaking users' programs. So the upper bits
-    /// of this number can also carry the thresholds that a model lowers, and the switches that
-    /// restore the behaviour of earlier releases.
+    /// This public struct cannot get new fields without breaking users' programs. So Tribunal also
+    /// stores options in the upper 32 bits: the thresholds that a model lowers, and switches that
+    /// restore the behaviour of earlier releases, such as compacting a large store in one step.
+    /// `tribunal_machine::later_bugs` has the layout, and its `unmarked` returns the count. Any
+    /// number below 2⁶³ is a plain count.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
@@ -369,16 +371,20 @@ pub struct Zab {
     /// All transactions up to this one are committed, and applied to `store`.
     committed: Zxid,
     store: Store,
-    /// The peers with a session, and the number of attempts to follow each one in it.
-    links: Map<NodeId, u32>,
+    /// The peers with which this node has a session.
+    links: Map<NodeId, AttemptCount>,
     election: Election,
     role: Role,
 }
 
+/// The number of times that a node has begun to follow a peer, in their current session.
+/// `inform_leader` raises it with each FOLLOWERINFO.
+type AttemptCount = u32;
+
 /// A write to disk that the host has not yet reported as durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct PendingPersist {
-    /// True if the persist changes an epoch.
+    /// True if the persist changes the promise or the current epoch.
     epoch: bool,
     /// The last transaction that the persist leaves unchanged; `None` if it does not change the
     /// history. Until the persist completes, the history is durable at most up to here.
@@ -493,6 +499,59 @@ enum Learner {
     Receiving(Cursor),
 }
 
+/// The outputs of a step, before they are passed to the host.
+struct Step<'a> {
+    config: &'a Config,
+    /// The records of the persist that the step is collecting.
+    records: Vec<Record>,
+    /// The effect of `records` on the epochs and the history. `Zab::finish` adds this entry to the
+    /// node's list of outstanding persists.
+    outstanding: PendingPersist,
+    /// The finished persists. Only a seeded bug makes more than one.
+    persists: Vec<(PendingPersist, Vec<Record>)>,
+    outputs: Outputs<Zab>,
+}
+
+impl<'a> Step<'a> {
+    fn new(config: &'a Config) -> Self {
+        Step {
+            config,
+            records: Vec::new(),
+            outstanding: PendingPersist::default(),
+            persists: Vec::new(),
+            outputs: Outputs::new(),
+        }
+    }
+
+    /// Adds a record that changes the promise or the current epoch.
+    fn persist_epoch(&mut self, record: Record) {
+        self.outstanding.epoch = true;
+        self.records.push(record);
+    }
+
+    /// Adds a record that changes the history after the zxid `last_unchanged`.
+    fn persist_history(&mut self, last_unchanged: Zxid, record: Record) {
+        let earliest = self.outstanding.behind.get_or_insert(last_unchanged);
+        *earliest = last_unchanged.min(*earliest);
+        self.records.push(record);
+    }
+
+    /// Turns the records so far into a persist. Later records go into another persist.
+    fn split_persist(&mut self) {
+        let records = std::mem::take(&mut self.records);
+        let persist = std::mem::take(&mut self.outstanding);
+        if !records.is_empty() {
+            self.persists.push((persist, records));
+        }
+    }
+
+    /// Responds to a client without waiting for this node's disk: a committed transaction is
+    /// durable on a quorum, and a refusal promises nothing.
+    fn answer(&mut self, id: RequestId, outcome: Outcome<Reply>) {
+        self.outputs.answer(id, outcome, Gate::Now);
+    }
+}
+
 impl Zab {
     /// A description in one sentence.
     pub const ABOUT: &'static str = "Zab: replicated history with one primary per epoch, over \
@@ -586,7 +645,8 @@ impl Zab {
 
     /// Returns whether all changes of the promise and the epoch are on disk, including this step's.
     fn is_epoch_durable(&self, step: &Step<'_>) -> bool {
-        !step.outstanding.epoch && !self.outstanding.iter().any(|persist| persist.epoch)
+        let changes_in_this_step = step.outstanding.epoch;
+        !changes_in_this_step && !self.outstanding.iter().any(|earlier| earlier.epoch)
     }
 
     /// Stops leading or following, and begins a new round of the election.
@@ -661,8 +721,8 @@ impl Zab {
             election.on_notification(from, notice, electorate, effects);
         });
 
-        let round = self.election.round();
-        let looks_again = notice.standing == Standing::Looking && notice.round > round;
+        let is_sender_looking = notice.standing == Standing::Looking;
+        let looks_again = is_sender_looking && notice.round > self.election.round();
         match &mut self.role {
             // Look again if the leader has entered a later round, or follows another node. A
             // `Looking` message of the same round may date from before it led.
@@ -672,15 +732,13 @@ impl Zab {
             {
                 self.start_looking(step);
             }
-            // Any other message from a node that follows or leads changes no role here.
-            _ if notice.standing != Standing::Looking => {}
-            // The sender looks for a leader, so it has stopped following this node.
-            Role::Leading(leading) => {
+            // The sender has stopped following this node.
+            Role::Leading(leading) if is_sender_looking => {
                 if leading.learners.remove(&from).is_some() {
                     self.check_quorum(step);
                 }
             }
-            Role::Looking(_) | Role::Following(_) => {}
+            Role::Looking(_) | Role::Following(_) | Role::Leading(_) => {}
         }
     }
 
@@ -736,11 +794,12 @@ impl Zab {
         }
     }
 
-    /// Passes the outputs of a step to the host, with its only persist first.
+    /// Passes the outputs of a step to the host, with its persist first.
     fn finish(&mut self, mut step: Step<'_>, outputs: &mut Outputs<Zab>) {
+        // Close the last persist, which is the only one unless a seeded bug has split it.
         step.split_persist();
-        for (outstanding, records) in step.persists {
-            self.outstanding.push(outstanding);
+        for (persist, records) in step.persists {
+            self.outstanding.push(persist);
             outputs.persist(records);
         }
         outputs.append(step.outputs);
@@ -759,58 +818,6 @@ impl LeaderState {
             }
             step.answer(id, outcome);
         }
-    }
-}
-
-/// The outputs of a step, before they are passed to the host.
-struct Step<'a> {
-    config: &'a Config,
-    /// The records of the persist that the step is collecting.
-    records: Vec<Record>,
-    /// The effect of `records` on the epochs and the history.
-    outstanding: PendingPersist,
-    /// The finished persists. Only a seeded bug makes more than one.
-    persists: Vec<(PendingPersist, Vec<Record>)>,
-    outputs: Outputs<Zab>,
-}
-
-impl<'a> Step<'a> {
-    fn new(config: &'a Config) -> Self {
-        Step {
-            config,
-            records: Vec::new(),
-            outstanding: PendingPersist::default(),
-            persists: Vec::new(),
-            outputs: Outputs::new(),
-        }
-    }
-
-    /// Adds a record that changes the promise or the current epoch.
-    fn persist_epoch(&mut self, record: Record) {
-        self.outstanding.epoch = true;
-        self.records.push(record);
-    }
-
-    /// Adds a record that changes the history after the zxid `last_unchanged`.
-    fn persist_history(&mut self, last_unchanged: Zxid, record: Record) {
-        let earliest = self.outstanding.behind.get_or_insert(last_unchanged);
-        *earliest = last_unchanged.min(*earliest);
-        self.records.push(record);
-    }
-
-    /// Turns the records so far into a persist. Later records go into another persist.
-    fn split_persist(&mut self) {
-        let records = std::mem::take(&mut self.records);
-        let outstanding = std::mem::take(&mut self.outstanding);
-        if !records.is_empty() {
-            self.persists.push((outstanding, records));
-        }
-    }
-
-    /// Responds to a client without waiting for this node's disk: a committed transaction is
-    /// durable on a quorum, and a refusal promises nothing.
-    fn answer(&mut self, id: RequestId, outcome: Outcome<Reply>) {
-        self.outputs.answer(id, outcome, Gate::Now);
     }
 }
 

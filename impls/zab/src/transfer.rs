@@ -21,25 +21,32 @@
 //! The leader continues to serve its clients' writes. Their proposals become part of a later
 //! window, because NEWLEADER comes only at the current end of the history.
 //!
-//! On a server, about 1 MB is in flight, in windows of about 64 kB. The leader hears from the
-//! follower once for each window, so the link must carry 64 kB within an election timeout.
+//! A compaction, a timeout or a broken connection starts the transfer again. So `snapshot.rs`
+//! postpones automatic compactions for a while if the leader `is_transferring`.
 //!
-//! A compaction, a timeout or a broken connection starts the transfer again. So while
-//! `is_transferring`, `snapshot.rs` postpones the next automatic compaction, until the history has
-//! grown by the length of the snapshot. With a large store, it waits until the history has grown by
-//! four times the snapshot's estimated size.
+//! # Sizes
+//!
+//! Three limits follow from `Config::chunk_max`. So a model with small chunks needs several windows
+//! even for its short histories.
+//!
+//! | limit | a model's default | a server |
+//! |---|---|---|
+//! | parts of a snapshot in a message: `chunk_max` | 2 | 512, about 32 kB |
+//! | messages in a window: `window` | 2 | 2, about 64 kB |
+//! | windows in flight: `windows_in_flight` | 1 | 16, about 1 MB |
 
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
 use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{Gate, NodeId};
 use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, count_within};
 
-/// The maximum number of messages in a window: about 64 kB on a server. Even a slow link carries
-/// that between two checks of the quorum.
+/// The maximum number of messages in a window. The leader hears from the follower once for each
+/// window, so the link must carry a window within an election timeout. Even a slow link does that
+/// with 64 kB.
 const WINDOW_MAX: usize = 2;
 
-/// The maximum number of windows in flight: about 1 MB. A server's runtime queues up to 16 MiB for
-/// a peer.
+/// The maximum number of windows in flight. Their 1 MB is far below the 16 MiB that a server's
+/// runtime queues for a peer.
 const IN_FLIGHT_MAX: usize = 16;
 
 /// A fixed bug of an earlier release, which is turned on only to replay the traces of that
@@ -56,8 +63,7 @@ pub(super) enum Cursor {
     After(Zxid),
 }
 
-/// The number of messages in a window. Small chunks make small windows, so that the short histories
-/// of models take several too.
+/// The number of messages in a window.
 fn window(config: &Config) -> usize {
     // The public `Config` cannot get new fields, so spare bits of `compact_keep` turn old bugs on.
     if SENT_AT_ONCE.is_in(config.compact_keep) {
@@ -66,13 +72,16 @@ fn window(config: &Config) -> usize {
     config.chunk_max.clamp(1, WINDOW_MAX)
 }
 
+/// The number of windows that the leader sends before it waits for a PONG. Together they have about
+/// `chunk_max` messages, up to the maximum.
+fn windows_in_flight(config: &Config) -> usize {
+    (config.chunk_max / WINDOW_MAX).clamp(1, IN_FLIGHT_MAX)
+}
+
 impl Zab {
     /// Sends as many windows as may be in flight.
     pub(super) fn begin_transfer(&mut self, to: NodeId, mut cursor: Cursor, step: &mut Step<'_>) {
-        // `chunk_max` limits the parts of a snapshot in one message. The same number also limits
-        // the messages in flight, so that a model with small chunks has few windows.
-        let windows = (step.config.chunk_max / WINDOW_MAX).clamp(1, IN_FLIGHT_MAX);
-        for _ in 0..windows {
+        for _ in 0..windows_in_flight(step.config) {
             let Some(rest) = self.send_window(to, cursor, step) else {
                 return;
             };
@@ -134,10 +143,12 @@ impl Zab {
         learners.any(|learner| matches!(learner, Learner::Receiving(_)))
     }
 
-    /// Returns whether the history waits for the leader's disk before it is sent. An established
-    /// leader need not wait: a commit counts the leader's own copy only once that is durable.
-    /// Before the leader is established, it needs its own disk anyway, so not waiting would gain
-    /// nothing.
+    /// Returns the gate for the messages of a transfer.
+    ///
+    /// - An established leader sends them at once. That is safe, because a commit counts the
+    ///   leader's own copy only once that copy is durable.
+    /// - Any other leader sends them after its pending disk writes. It cannot become established
+    ///   before its own history and epoch are durable, so it has to wait for those writes anyway.
     pub(super) fn history_gate(&self) -> Gate {
         Gate::durable_unless(self.is_established())
     }

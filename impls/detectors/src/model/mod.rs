@@ -170,7 +170,7 @@ impl Timing {
     /// Returns the largest difference between the receiver's clock when a message arrives, and the
     /// sender's clock when it was sent. That is normally `delay`. But even a message that takes no
     /// time finds a clock that may be `drift` ahead.
-    pub(crate) fn clock_lead(self) -> u64 {
+    pub(crate) fn longest_transit(self) -> u64 {
         self.delay.max(self.drift)
     }
 
@@ -180,7 +180,7 @@ impl Timing {
     /// once, at a receiver whose clock is behind and shows 4. The next heartbeat is sent at 6, and
     /// arrives when that clock shows 7.
     pub(crate) fn longest_silence(self) -> u64 {
-        self.period + self.clock_lead() + self.drift
+        self.period + self.longest_transit() + self.drift
     }
 }
 

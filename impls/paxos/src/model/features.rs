@@ -6,7 +6,8 @@
 //! - A base is a minimal search. It may start `behind` a prefix, which saves the steps to an
 //!   interesting state.
 //! - A feature is a kind of event (`Feature::event`), or some settings under a name
-//!   (`Feature::named`). `needing` gives the lowest bounds with which it can have an effect.
+//!   (`Feature::named`). `needing` gives the lowest bounds with which it can have an effect. If it
+//!   shows none, the check can widen the search by raising the bound in its field `event`.
 //!
 //! A feature counts as covered only in a state where `shows_at` sees its effect.
 
@@ -35,10 +36,17 @@ const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
 /// The name of the feature in which the window has one slot, so that a second write must wait.
 const FULL_WINDOW: &str = "full-window";
 
+/// The value of `chunk` with which every snapshot takes several messages. A snapshot has a part for
+/// each key and each client session. This value sends one part in each message, and opens an idle
+/// session as a second part.
+const SPLIT_EVERY_SNAPSHOT: u8 = 0;
+
 pub(super) fn bases() -> Vec<Profile> {
     let pair = Bounds::of(2).with(Limit::Elections, 1);
     let written = Bounds::of(3).with(Limit::Operations, 1);
-    // With these ticks, the lease can end for the node that has granted it.
+    // With these ticks, the lease can end for the node that has granted it. That takes more than
+    // the lease's length: the bound counts the ticks of all nodes together, and the other two
+    // clocks must stay within a tick of that node's.
     let expiring = Bounds::of(3)
         .with(Limit::Elections, 1)
         .with(Limit::Ticks, 2 * SHORTEST_LEASE)
@@ -90,10 +98,9 @@ pub(super) fn features() -> Vec<Feature> {
         needing_writes(COMPACT_AFTER.name, 2)
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
-        // A snapshot has a part for each key and each client session. `chunk=0` sends one part in
-        // each message, and adds an idle session. So every snapshot takes several messages.
-        Feature::named(CHUNK.name).setting(CHUNK.name, 0),
-        // `limit=1`, with which a single write fills a queue and a message.
+        Feature::named(CHUNK.name).setting(CHUNK.name, SPLIT_EVERY_SNAPSHOT),
+        // `limit=1`, with which a single write fills a message, and the leader's queue of requests
+        // that wait for a slot.
         low_limits::feature(),
     ]
 }
@@ -106,14 +113,16 @@ fn with_lease(feature: Feature) -> Feature {
         .needing(Limit::Timers, 1)
 }
 
-/// Returns a feature that needs at least `least` writes.
-///
-/// A base's prefix may have used up some of these writes, so that the feature shows no effect. The
-/// generator can widen a search by raising the limit that a feature has as its `event`. So this
-/// sets the limit on writes as that event.
+/// Returns a feature that needs at least `least` writes. A base's prefix may have used up some of
+/// them, so the check may add more.
 fn needing_writes(name: &str, least: u8) -> Feature {
-    let mut feature = Feature::named(name).needing(Limit::Operations, least);
-    feature.event = Some(Limit::Operations);
+    let feature = Feature::named(name).needing(Limit::Operations, least);
+    widened_by(Limit::Operations, feature)
+}
+
+/// Lets the check raise `limit` to widen a search with this feature.
+fn widened_by(limit: Limit, mut feature: Feature) -> Feature {
+    feature.event = Some(limit);
     feature
 }
 
@@ -164,15 +173,16 @@ pub(super) fn shows_at(
     }
 }
 
-/// Returns whether a quorum check has failed: the leader lets its lease run out, or has stepped
-/// down although it knows of no higher round.
+/// Returns whether a quorum check has failed on this node.
 fn has_failed_check(id: NodeId, node: &Paxos) -> bool {
     let ballot = node.promised;
     match &node.role {
-        // The flag is wrapped in `HashedIfSet`, hence `.0`.
+        // A leader with a lease does not step down at once. It sets this flag, and lets the lease
+        // run out.
         Role::Leader(leadership) => leadership.has_lost_quorum.0,
-        // The node's latest promise is to its own ballot, and no other node has reported a higher
-        // round.
+        // Any other leader steps down. It also does so for a higher ballot, so rule that out: its
+        // promise is still to its own ballot, and no refusal has reported a higher round.
+        // `seen_round` counts only the rounds in refusals.
         Role::Follower => ballot.node == id && ballot.round > node.seen_round,
         Role::Preparing(_) => false,
     }

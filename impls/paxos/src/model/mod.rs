@@ -16,6 +16,39 @@
 //! The replicated store holds keys, and client *sessions*, by which it recognises retries. Each key
 //! and each session is one *part* of a snapshot. `register` has the clients, which Raft and Zab
 //! share: they read and write one key.
+//!
+//! # Differences from a server
+//!
+//! No bound or setting changes these differences:
+//!
+//! | in the model | on servers |
+//! |---|---|
+//! | clients use one key; the setting `limit`, which makes tiny stores count as large, adds clients that write others | any number of keys |
+//! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
+//! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
+//! | quorums are numbers of nodes, a grid with two columns, or one set of weights | any grid, and any weights |
+//!
+//! # Properties
+//!
+//! `tribunal list properties paxos` prints the properties, and `tribunal list profiles paxos` the
+//! predefined searches with their bounds.
+//!
+//! Four properties, such as *Counted Promises Are True*, check that each ballot, promise,
+//! acceptance and lease that a node relies on is on the other node's disk. They fail many steps
+//! before a bug does its harm, which would hide that harm. So with most seeded bugs, they are
+//! checked only with `--property`.
+//!
+//! Every search also checks that progress stays possible once the faults end:
+//!
+//! | property | from every state in which | the cluster can still |
+//! |---|---|---|
+//! | *Catching Up* | a node leads the highest ballot | decide all proposals and answer all clients, without an election |
+//! | *Termination* | (no condition) | do the same, with elections |
+//! | *A Majority Goes On* | some node has stopped, but quorums remain | decide all proposals without that node |
+//!
+//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
+//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead.
+//! *Termination* implies this property, so a search checks it only with `--property`.
 
 mod beliefs;
 mod card;

@@ -11,10 +11,10 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
 use tribunal_search::low_limits;
 
-use super::{
-    BATCH, CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, PRE_VOTE, RaftModel, SESSIONS, SETTINGS,
-    SPARES, Scope,
+use super::settings::{
+    BATCH, CHECK_QUORUM, CHUNK, COMPACT_AFTER, KEEP, PRE_VOTE, SESSIONS, SETTINGS, SPARES,
 };
+use super::{RaftModel, Scope};
 
 /// The settings that a real server has on by default. The generated searches have them on too.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_QUORUM.name, 1)];

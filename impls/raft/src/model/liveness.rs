@@ -27,7 +27,8 @@ use tribunal_search::system::{
     TAKES_WRITES,
 };
 
-use super::{PRE_VOTE, RaftModel, SETTINGS, Scope, membership_in};
+use super::settings::{PRE_VOTE, SETTINGS};
+use super::{RaftModel, Scope, membership_in};
 use crate::{Entry, Membership, Message, Raft};
 
 const TERMINATION: &str = "Termination";

@@ -4,37 +4,58 @@
 //! by implementing `ModelSystem`: the nodes' configurations, the requests of clients and operators,
 //! the properties, and the searches.
 //!
-//! # Two systems
+//! There are two systems, which the type parameter `A`, the *scope*, tells apart. `raft` is all of
+//! Raft. `raft-election` is the same state machine without clients, so its check covers more
+//! elections, and *Termination*.
 //!
-//! `raft` is all of Raft. `raft-election` is the same state machine without clients, and with only
-//! the properties of elections. The type parameter `A`, the *scope*, supplies the name, bounds and
-//! properties of each. The search is generic and slow to compile. So before it searches, a model of
-//! the elections is converted to the type of the whole system. That makes three cases:
+//! # Differences from a server
 //!
-//! | model | type | `is_converted` | checks |
-//! |---|---|---|---|
-//! | `raft` | `RaftModel<Whole>` | false | everything |
-//! | `raft-election`, as it is created | `RaftModel<Elections>` | false | only elections |
-//! | `raft-election`, as it is searched | `RaftModel<Whole>` | true | only elections |
+//! The names in code font are settings, for `--set`.
 //!
-//! # Which properties are checked
+//! - Clients use one key, and the store never evicts their sessions.
+//! - A search never fills a server's queues and messages, or builds a large store. `limit=1` lowers
+//!   all such thresholds to one item, so that their code is checked too. Extra clients then write
+//!   other keys and open sessions.
+//! - Servers have `pre-vote` and `check-quorum` on. Most predefined searches leave them off,
+//!   because each multiplies the number of states. The further searches that a default check
+//!   generates have both on.
+//! - A real leader refuses a membership change if the new majority needs a node that has stopped
+//!   replying. The model does so only with `count-silence`.
+//! - With `spares`, the last nodes start outside the cluster and know no members, like a server
+//!   with `--join`. An operator can add such a node with its address, or with a mistyped one. That
+//!   tests which address the members record. The model's network reaches the node in both cases.
 //!
-//! A search ends at its first violation. With a seeded bug, that should be a violation of the
-//! property that the bug is known to break. So two groups of properties, which could fail earlier,
-//! are then checked only if `--property` names them:
+//! # Properties
 //!
-//! - the properties that compare a node's *beliefs* about other nodes with the truth
-//!   (`checks_beliefs`);
-//! - liveness (`checks_liveness`).
+//! `tribunal list properties raft` prints the properties, and `tribunal list profiles raft` the
+//! predefined searches with their bounds.
+//!
+//! A search ends at its first violation. With a seeded bug, that should be the harm that the bug is
+//! known for, such as a lost write. Two groups of properties could fail earlier, so they are then
+//! checked only if `--property` names them:
+//!
+//! - With most seeded bugs, the properties whose names end in *Are True*. They compare what a node
+//!   believes about other nodes with their disks.
+//! - With a bug that breaks safety, the liveness properties.
+//!
+//! All properties stay on with the bugs `refusal-confirms-read-round`,
+//! `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a stale read and two deadlocks
+//! that this Raft had up to 0.4.0. No predefined search finds these three, but generated searches
+//! and simulations do.
+//!
+//! A simulation is one random execution of the model. At its end, faults stop, and the links of all
+//! or some nodes are healed. *Nothing Is Left Behind* then requires that every healed member
+//! catches up with the leader. With `check-quorum`, no node that is still cut off may lead. The
+//! predefined search `left-behind` checks the same from each of its states, with all nodes healed.
 //!
 //! # Modules
 //!
-//! This file has the settings, the nodes' configuration (`first_config`), and the implementation of
-//! `ModelSystem`, which mostly delegates:
+//! The implementation of `ModelSystem` mostly delegates:
 //!
 //! | module | holds |
 //! |---|---|
-//! | `scope` | the two systems |
+//! | `scope`, `selection` | the two systems, and the choice of their properties and goals |
+//! | `settings` | the settings, and the nodes' configuration |
 //! | `properties`, `steps`, `beliefs`, `liveness` | the properties of states, of single steps, of beliefs, and of recovery |
 //! | `addresses` | the addresses of added nodes, and their properties |
 //! | `ghost` | the record of past events that the nodes themselves forget |
@@ -54,27 +75,26 @@ mod prefixes;
 mod profiles;
 mod properties;
 mod scope;
+mod selection;
+mod settings;
 mod steps;
 
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
-use crate::bugs::{IGNORES_SILENCE, LATER_BUGS};
-use crate::{
-    Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
-};
+use crate::{Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer};
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{NodeId, Outcome, View};
 use tribunal_machine::object::{Operation, Store};
 
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
-use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use self::settings::{ADDRESSES, COMPACT_AFTER, KEEP, SETTINGS, SPARES, first_config};
+use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
-use tribunal_search::low_limits::{self, LIMIT, LowLimits};
+use tribunal_search::low_limits::{self, LowLimits};
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased, erased_as};
 use tribunal_search::system::{
@@ -91,8 +111,7 @@ pub struct RaftModel<A: Scope> {
     config: Config,
     /// The store before the first entry.
     first_store: Store,
-    /// True if this model was converted from the scope `Elections`. It then checks only elections,
-    /// although `A` is `Whole`.
+    /// True if this is a model of `raft-election` that was converted to the scope `Whole`.
     is_converted: bool,
     scope: PhantomData<A>,
 }
@@ -102,8 +121,9 @@ pub type RaftSystem = RaftModel<Whole>;
 /// Raft's elections.
 pub type RaftElectionSystem = RaftModel<Elections>;
 
-/// Converts a model of the elections to the type of the whole system, so that the search is
-/// compiled only once for both. The seeded bug comes along in `config`.
+/// Converts a model of the elections to the type of the whole system before it is searched. The
+/// search is generic and slow to compile, and is so compiled only once for both. The seeded bug
+/// comes along in `config`.
 impl From<RaftElectionSystem> for RaftSystem {
     fn from(elections: RaftElectionSystem) -> Self {
         RaftModel {
@@ -112,38 +132,6 @@ impl From<RaftElectionSystem> for RaftSystem {
             ..Self::new(&elections.bounds, None)
         }
     }
-}
-
-// Each row has a setting's name, its default, its range and its description.
-//
-// `ADDRESSES`: an operator who adds a spare may mistype its address. With 2, the model tries both
-// the right address and a wrong one.
-//
-// `LIMIT` is shared with other systems. It lowers a server's thresholds for large stores and long
-// queues, so that a small search reaches them.
-settings! {
-    const SETTINGS = [
-        PRE_VOTE = "pre-vote", 0 in 0..=1:
-            "hold a pre-vote before each election, 0 or 1";
-        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-            "a leader that cannot reach a majority steps down, 0 or 1";
-        BATCH = "batch", 2 in 1..=255:
-            "largest number of entries in one append";
-        SPARES = "spares", 0 in 0..=15:
-            "number of nodes, the last ones, that are not members at first";
-        CHUNK = "chunk", 2 in 1..=255:
-            "largest number of parts of a snapshot in one message";
-        SESSIONS = "sessions", 0 in 0..=255:
-            "number of idle client sessions that are open from the start";
-        COMPACT_AFTER = "compact-after", 0 in 0..=255:
-            "number of committed entries after which a node compacts its log, 0 for never";
-        KEEP = "keep", 0 in 0..=255:
-            "number of committed entries that such a compaction leaves in the log";
-        COUNT_SILENCE = "count-silence", 0 in 0..=1:
-            "a leader counts unanswered heartbeats, and refuses changes that need a silent node, 0 or 1";
-        ADDRESSES = "addresses", 2 in 1..=2:
-            "number of addresses with which a spare can be added; the second is a typing error";
-    ], LIMIT;
 }
 
 impl<A: Scope> RaftModel<A> {
@@ -155,50 +143,14 @@ impl<A: Scope> RaftModel<A> {
         (1..=self.bounds.nodes).map(NodeId)
     }
 
-    /// Returns whether this is a model of `raft-election`, converted or not.
-    fn checks_only_elections(&self) -> bool {
-        // The only scope that is a part of another system is `Elections`.
-        self.is_converted || A::PART_OF.is_some()
-    }
-
-    /// Returns whether the model records each node's votes, and checks them. Only `raft-election`
-    /// does.
-    fn checks_votes(&self) -> bool {
-        A::JUDGES_VOTES || self.is_converted
-    }
-
-    /// Returns whether the properties about beliefs are checked by default. They are, unless a
-    /// seeded bug of the enum `Wrong` is on. A bug that is newer than that enum is not in
-    /// `config.bug` (see `first_config`), and so leaves them on.
-    fn checks_beliefs(&self) -> bool {
-        self.config.bug.is_none()
-    }
-
-    /// Returns whether the liveness properties of the whole system are checked by default.
-    fn checks_liveness(&self) -> bool {
-        !self.checks_only_elections() && !self.has_safety_bug()
-    }
-
-    /// Returns whether the catalogue lists the seeded bug as breaking one of `A::properties`. For
-    /// the whole system, those are the safety properties.
-    fn has_safety_bug(&self) -> bool {
-        let is_chosen =
-            |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
-        let chosen = A::BUGS.iter().find(is_chosen);
-        chosen.is_some_and(|bug| {
-            A::properties()
-                .iter()
-                .any(|safety| safety.name == bug.property)
-        })
-    }
-
     /// Returns whether `node` starts outside the cluster, and can be added later.
     fn is_spare(&self, node: NodeId) -> bool {
         !self.first_voters().contains(&node)
     }
 
     /// Returns the requests to add a node, with their descriptions. All nodes know the addresses of
-    /// the first members, so only a spare is added with an address.
+    /// the first members, so only a spare is added with an address. By default, the operator tries
+    /// the right address and a mistyped one.
     fn additions(&self, node: NodeId) -> Vec<(Request, String)> {
         if !self.is_spare(node) {
             let request = Request::Reconfigure(Change::AddLearner(node));
@@ -216,45 +168,6 @@ impl<A: Scope> RaftModel<A> {
     /// The voters of the first membership.
     fn first_voters(&self) -> &BTreeSet<NodeId> {
         &self.config.voters
-    }
-}
-
-/// Returns the configuration of n1 for these bounds and this seeded bug.
-fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
-    let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-    // At least one node must be a voter.
-    let spares = value_of(&SPARES).min(bounds.nodes - 1);
-    let server_defaults = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
-    // The effects of the setting `LIMIT`.
-    let low = LowLimits::of(bounds, SETTINGS);
-    let sessions = register::sessions_used(bounds) + u64::from(value_of(&SESSIONS));
-
-    // The public `Config` cannot get new fields. So newer options, such as the lowered thresholds,
-    // go into the upper bits of `compact_keep`. Each call of `mark` below sets some of those bits.
-    let mut keep = low.limits.mark(value_of(&KEEP).into());
-    // A server's leader counts unanswered heartbeats. By default, the model does not: counting only
-    // makes a leader refuse more changes, and multiplies the number of states. `IGNORES_SILENCE`
-    // turns the counting off. It is harmless, although it has the type of a bug.
-    if value_of(&COUNT_SILENCE) == 0 {
-        keep = IGNORES_SILENCE.mark(keep);
-    }
-    // A seeded bug that is newer than the public enum `Wrong` has no variant in it.
-    if let Some(later_bug) = LaterBug::named(LATER_BUGS, bug) {
-        keep = later_bug.mark(keep);
-    }
-
-    Config {
-        pre_vote: value_of(&PRE_VOTE) > 0,
-        check_quorum: value_of(&CHECK_QUORUM) > 0,
-        batch_max: value_of(&BATCH) as usize,
-        chunk_max: value_of(&CHUNK) as usize,
-        compact_after: Some(value_of(&COMPACT_AFTER).into()).filter(|after| *after > 0),
-        compact_keep: keep,
-        sessions_max: low.sessions_max(server_defaults.sessions_max),
-        // The client sessions that are open from the start.
-        sessions_founding: sessions.max(low.founding_sessions()),
-        bug: bug.and_then(Wrong::named),
-        ..server_defaults
     }
 }
 
@@ -348,17 +261,9 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         .contains(&property)
     }
 
-    /// Returns the properties that are checked only if `--property` names them: those that
-    /// `properties` leaves out.
+    /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        let mut all = Vec::new();
-        if !self.checks_beliefs() {
-            all.extend(beliefs::properties(self));
-        }
-        if !self.checks_liveness() {
-            all.extend(liveness::properties());
-        }
-        all
+        self.optional_properties()
     }
 
     fn settings() -> &'static [Setting] {
@@ -463,12 +368,11 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         true
     }
 
-    /// Checks the rules about a single step of a node. A check of elections has only the rule about
-    /// votes. `before` is `None` if the node has just started, and there is nothing to compare.
+    /// Checks the rules about a single step of a node. `before` is `None` if the node has just
+    /// started, and there is nothing to compare.
     fn judge_step(&self, node: NodeId, before: Option<&Raft>, after: &Raft) -> Vec<Violation> {
-        let only_votes = self.checks_votes();
         before.map_or(Vec::new(), |before| {
-            steps::judge(only_votes, node, before, after)
+            steps::judge(self.checks_votes(), node, before, after)
         })
     }
 
@@ -477,36 +381,11 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        // A converted model has the scope `Whole`, so `A` would give it the wrong list. The same
-        // holds in `goals`.
-        let mut all = if self.is_converted {
-            scope::election_properties()
-        } else {
-            A::properties()
-        };
-        if self.checks_beliefs() {
-            all.extend(beliefs::properties(self));
-        }
-        if self.checks_liveness() {
-            all.extend(liveness::properties());
-        }
-        all
+        self.default_properties()
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        let mut goals = match self.is_converted {
-            true => scope::election_goals(),
-            false => A::goals(),
-        };
-        if self.bounds.nodes == 1 {
-            // Drop the goals that need a second node: those about transfers, membership changes,
-            // and the entries of a crashed leader.
-            let takes_two = |(limit, _): &(Limit, u8)| {
-                matches!(limit, Limit::Changes | Limit::Transfers | Limit::Crashes)
-            };
-            goals.retain(|goal| !goal.needs.iter().any(takes_two));
-        }
-        goals
+        self.selected_goals()
     }
 
     /// True without spares: members have equal roles, and names are never compared.

@@ -32,10 +32,8 @@
 //! | `split-change` | only n1 has the entry that removes n4; n2 leads term 2 |
 //! | `joined` | n1 leads, and n4 is a learner with the whole log |
 
-use super::{
-    ADDRESSES, BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS,
-    SPARES,
-};
+use super::settings::{ADDRESSES, BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, SESSIONS, SPARES};
+use super::{RaftElectionSystem, RaftSystem};
 use tribunal_search::bounds::Limit::{
     Changes, Compactions, Crashes, Duplicates, Elections, Halts, InFlight, Operations, Reads,
     Retries, Timers, Transfers,

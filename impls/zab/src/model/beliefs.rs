@@ -4,32 +4,30 @@
 //! counts votes. A false belief is a bug long before it loses data, so these properties find bugs
 //! in smaller searches than the properties about data do.
 //!
-//! The truth is on the other node's disk. That has two epochs: `accepted` is the latest that the
-//! node has promised, and `current` is the latest whose leader's history it has taken over, or
-//! *entered*. Neither ever goes back, and neither does the history within an epoch. So the disk
-//! shows what the node has done. Only votes are not on disk. They are in the *ghost*, the model's
-//! record of past events, but only in searches with the setting `settle-late`, because they add
-//! many states.
+//! The truth is on the other node's disk, where none of these ever goes back:
 //!
-//! # Why the beliefs hold in correct Zab
+//! - `accepted`, the node's latest promise: an epoch, and the leader that the promise was made to;
+//! - `current`, the latest epoch that the node has *entered*, by taking over its leader's history;
+//! - the history, within one epoch.
 //!
-//! A belief could become false if the other node restarts, or if its message arrives late. The
-//! table says why neither does harm. A *session* is a connection, which delivers in order until it
-//! breaks; a restart breaks it. A node's own restart erases all of its beliefs.
+//! A node's beliefs end with its own restart. They could become false if the other node restarts,
+//! or if a message is late. Each property says why neither does harm in correct Zab. The arguments
+//! rely on *sessions*: connections that deliver in order until they break, as they do at a restart.
+//! In each attempt to follow a leader, a node exchanges these messages in its session:
 //!
-//! | a node believes that it knows | if the other node restarts | if the message is late |
-//! |---|---|---|
-//! | a peer's vote, and its leader | the node drops them with the session | a vote counts only in its round |
-//! | a candidate's history | the history was durable before the vote left | discovery compares the histories again |
-//! | a follower's accepted epoch, from FOLLOWERINFO | the leader drops it with the session | the true epoch can only be higher |
-//! | a follower's promise | the promise is durable | it arrives before the follower's next FOLLOWERINFO |
-//! | the end of a follower's history | the leader drops it with the session | it arrives before the follower's next FOLLOWERINFO |
-//! | a follower's acknowledgements | the leader drops them with the session | they arrive before the follower's next ACK-NEWLEADER |
-//! | its leader's epoch | the epoch was durable before NEWEPOCH left | NEWEPOCH names the attempt to follow that it answers, so an old one is ignored |
-//! | that a follower is alive | the leader forgets that at its next quorum check | the leader stays for one more check |
+//! ```text
+//!   follower                  leader    the leader's record of the follower
+//!      | -- FOLLOWERINFO ------> |      Learner::Informed(its accepted epoch)
+//!      | <---------- NEWEPOCH -- |
+//!      | -- ACKEPOCH ----------> |      Learner::Promised(the end of its history)
+//!      | <- history, NEWLEADER - |
+//!      | -- ACK-NEWLEADER -----> |      Learner::Active(the last zxid that it has acknowledged)
+//!      | -- ACK, ACK, ... -----> |
+//! ```
 //!
-//! No property here checks the last row. It only decides when a leader steps down, which every
-//! simulation checks at its end.
+//! One belief has no property here: that a follower is alive. A wrong belief of that kind lasts
+//! until the leader's next quorum check, so at worst the leader stays for one more check. Every
+//! simulation tests at its end that leaders step down.
 //!
 //! The type parameter `A: Scope` says whether all of Zab is checked, or only its elections.
 
@@ -49,6 +47,12 @@ pub(super) fn properties<A: Scope>(system: &ZabModel<A>) -> Vec<Property<ZabMode
     all
 }
 
+/// Holds in correct Zab, because:
+///
+/// - a node drops a peer's vote, and the peer's leader, when their session breaks;
+/// - a late vote counts only in its own round;
+/// - a candidate's history is durable before its vote leaves. If the vote is out of date, the
+///   leader compares the histories again when it receives each ACKEPOCH.
 fn votes<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: "Counted Votes Were Cast",
@@ -59,6 +63,14 @@ fn votes<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
+/// Holds in correct Zab, because:
+///
+/// - a promise is durable before ACKEPOCH leaves, and the leader's epoch before NEWEPOCH leaves;
+/// - the leader drops its record of a follower when their session breaks;
+/// - a late FOLLOWERINFO can only understate the follower's epoch;
+/// - a late ACKEPOCH still arrives before the FOLLOWERINFO of the follower's next attempt, and that
+///   FOLLOWERINFO replaces the leader's record;
+/// - NEWEPOCH repeats the number of the attempt, so a follower ignores a late NEWEPOCH.
 fn promises<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: "Counted Promises Were Made",
@@ -78,6 +90,11 @@ fn quorums<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
+/// Holds in correct Zab, because:
+///
+/// - the leader drops a follower's acknowledgements when their session breaks;
+/// - a late ACK still arrives before the ACK-NEWLEADER of the follower's next attempt, so it never
+///   counts for that attempt.
 fn acknowledgements<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: "Counted Copies Exist",
@@ -120,6 +137,8 @@ fn check_votes<A: Scope>(
                 "{node} counts a vote of {voter}, whose session has ended"
             ));
         }
+        // Votes are not on disk. Some searches record them in the *ghost*, the model's memory of
+        // past events. The others save those states, and skip this comparison.
         if system.records_votes() && !cluster.ghost().cast.contains(&(round, voter, vote)) {
             return Err(format!(
                 "{node} counts a vote for {vote:?} that {voter} has not cast in round {round}"
@@ -183,13 +202,17 @@ fn check_quorums<A: Scope>(
 /// Returns whether a node with this disk may have promised this leader's epoch to this leader. A
 /// disk keeps only the latest promise, so one with a later epoch gets the benefit of the doubt.
 fn has_promised(disk: &Durable, leader: &Zab) -> bool {
-    disk.accepted == leader.accepted || disk.accepted.epoch > leader.accepted.epoch
+    // A leader's own promise names its epoch and itself.
+    let is_same_epoch_and_leader = disk.accepted == leader.accepted;
+    is_same_epoch_and_leader || disk.accepted.epoch > leader.accepted.epoch
 }
 
 /// Checks the beliefs of `zab` about the epochs of `peer` against that peer's disk.
 fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     let epoch = zab.accepted.epoch;
     match &zab.role {
+        // Nodes that learn the election's result before its winner does send their FOLLOWERINFO
+        // early.
         Role::Looking(followers) => {
             if let Some(info) = followers.get(&peer) {
                 check_learner(zab, peer, Learner::Informed(*info), disk)?;
@@ -246,9 +269,11 @@ fn check_learner(zab: &Zab, peer: NodeId, learner: Learner, disk: &Durable) -> J
     // epoch.
     let last = disk.history.last();
     match learner {
-        Learner::Promised(believed) if disk.current < epoch && believed != last => Err(format!(
-            "believes that the history of {peer} ends at {believed}, but it ends at {last}"
-        )),
+        Learner::Promised(believed_end) if disk.current < epoch && believed_end != last => {
+            Err(format!(
+                "believes that the history of {peer} ends at {believed_end}, but it ends at {last}"
+            ))
+        }
         _ => Ok(()),
     }
 }
@@ -279,8 +304,9 @@ fn has_copy(leader: &Zab, disk: &Durable, end: Zxid) -> bool {
     let own = leader.history.between(base, end);
     let copied = disk.history.between(base, end);
 
-    // Compare only the number of transactions and the last one. This check has compared an earlier
-    // transaction in the state in which that was the last. If there was no such state, Agreement
-    // compares it when the follower delivers it.
+    // To save time, compare only the number of transactions and the last one. The earlier
+    // transactions follow by induction over the states of the path: each was the last in an earlier
+    // state, and was compared there. If one acknowledgement has covered several at once, the
+    // property Agreement compares them when the follower delivers them.
     disk.history.last() >= end && own.len() == copied.len() && own.last() == copied.last()
 }

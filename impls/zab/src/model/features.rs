@@ -12,10 +12,11 @@ use tribunal_machine::ActivityTracker;
 use tribunal_machine::object::{Call, Operation};
 
 use super::prefixes::ESTABLISHED;
-use super::{
+use super::settings::{
     BATCH, CAS, CHECK_QUORUM, CHUNK, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS,
-    ROUNDS, SETTINGS, SETTLE_LATE, Scope, ZabModel,
+    ROUNDS, SETTINGS, SETTLE_LATE,
 };
+use super::{Scope, ZabModel};
 use tribunal_search::bounds::{Bounds, Limit, Profile, START, Setting};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;

@@ -16,7 +16,8 @@
 use crate::{Role, Zab};
 use tribunal_machine::NodeId;
 
-use super::{ROUNDS, SETTINGS, Scope, ZabModel};
+use super::settings::{ROUNDS, SETTINGS};
+use super::{Scope, ZabModel};
 use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::simulate::PROGRESS;

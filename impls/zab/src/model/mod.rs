@@ -4,27 +4,9 @@
 //! by implementing `ModelSystem`: the nodes' configurations, the requests of clients and operators,
 //! the properties, and the searches.
 //!
-//! # Two systems
-//!
-//! `zab` is all of Zab. `zab-election` is the same state machine without clients, and with only the
-//! properties of elections. The type parameter `A`, the *scope*, supplies the name, bounds and
-//! properties of each. The search is generic and slow to compile. So before it searches, a model of
-//! the elections is converted to the type of the whole system. That makes three cases:
-//!
-//! | model | type | `is_converted` | checks |
-//! |---|---|---|---|
-//! | `zab` | `ZabModel<Whole>` | false | everything |
-//! | `zab-election`, as it is created | `ZabModel<Elections>` | false | only elections |
-//! | `zab-election`, as it is searched | `ZabModel<Whole>` | true | only elections |
-//!
-//! `IS_WHOLE` tells the two types apart, and `checks_only_elections` the two systems.
-//!
-//! # Searches
-//!
-//! A default check runs the predefined searches (`profiles`). It then *generates* further ones, by
-//! adding *features*, which are settings or kinds of events, to minimal searches (`bases`). Each
-//! state of a search includes the *ghost*: a record of past events, such as proposals and
-//! deliveries.
+//! There are two systems, which the type parameter `A` tells apart. `zab` is all of Zab.
+//! `zab-election` is the same state machine without clients, and with only the properties of
+//! elections.
 //!
 //! Most methods of `ModelSystem` pass their work on to a child module, or to `register`, which has
 //! the parts that all models of a replicated register share.
@@ -39,6 +21,8 @@ mod prefixes;
 mod profiles;
 mod properties;
 mod scope;
+mod selection;
+mod settings;
 mod steps;
 
 use std::marker::PhantomData;
@@ -51,11 +35,15 @@ use tribunal_machine::quorum::majority;
 
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
-use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use self::settings::{
+    CAS, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS, ROUNDS, SETTINGS, first_config,
+    founding_sessions, limit_calls,
+};
+use tribunal_search::bounds::{Bounds, Limit, Profile, Setting};
 use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
-use tribunal_search::low_limits::{self, LIMIT, LowLimits};
+use tribunal_search::low_limits::{self, LowLimits};
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
 use tribunal_search::registry::{System, erased, erased_as};
@@ -74,12 +62,10 @@ pub struct ZabModel<A: Scope> {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
-    /// The commands that the setting `limit` adds. That setting lowers a server's thresholds, so
-    /// that a store with a few keys counts as large. But the ordinary clients use only one key. So
-    /// these commands write other keys, and open client sessions.
-    extra_calls: Vec<Call>,
-    /// True if this model was converted from the scope `Elections`. It then checks only elections,
-    /// although `A` is `Whole`.
+    /// The commands that the setting `limit` adds.
+    limit_calls: Vec<Call>,
+    /// True for a model of `zab-election` that was converted to the type of `zab`. See
+    /// `selection.rs`.
     is_converted: bool,
     scope: PhantomData<A>,
 }
@@ -89,98 +75,25 @@ pub type ZabSystem = ZabModel<Whole>;
 /// Zab's elections.
 pub type ZabElectionSystem = ZabModel<Elections>;
 
-/// Converts a model of the elections to the type of the whole system, so that the search is
-/// compiled only once for both. The seeded bug comes along in `config`.
-impl From<ZabElectionSystem> for ZabSystem {
-    fn from(elections: ZabElectionSystem) -> Self {
-        ZabModel {
-            config: elections.config,
-            is_converted: true,
-            ..Self::new(&elections.bounds, None)
-        }
-    }
-}
-
-// Each row has a setting's name, its default, its range and its description.
-//
-// `CHUNK`: a snapshot has one *part* for each key, and one for each client session. A store with
-// one key and no session would always fit into one message. So the value 0 means one part in each
-// message, and also opens a session that no client uses.
-settings! {
-    const SETTINGS = [
-        CHECK_QUORUM = "check-quorum", 0 in 0..=1:
-            "a leader that cannot reach a quorum gives up its role, 0 or 1";
-        SETTLE_LATE = "settle-late", 0 in 0..=1:
-            "once a quorum agrees on a leader, wait a little for a better vote, 0 or 1";
-        OBSERVERS = "observers", 0 in 0..=8:
-            "number of nodes, the last ones, that receive what is committed, but never vote";
-        ROUNDS = "rounds", 1 in 0..=255:
-            "number of election rounds that a check covers beyond the first ones";
-        LOCAL_READS = "local-reads", 0 in 0..=1:
-            "every node answers reads from its own copy of the data, 0 or 1";
-        COUNTER_MAX = "counter-max", 0 in 0..=255:
-            "number of proposals after which a leader must begin a new epoch; 0 for no limit";
-        BATCH = "batch", 2 in 1..=255:
-            "largest number of transactions of a history in one message";
-        CHUNK = "chunk", 2 in 0..=255:
-            "largest number of parts of a snapshot in one message, and of such messages in flight; 0 for one part and an idle session, so that every snapshot takes several messages";
-        COMPACT_AFTER = "compact-after", 0 in 0..=255:
-            "number of committed transactions after which a node compacts its history; 0 for never";
-        KEEP = "keep", 0 in 0..=255:
-            "number of committed transactions that such a compaction leaves";
-        CAS = "cas", 0 in 0..=1:
-            "every second write is a compare-and-swap, 0 or 1";
-    ], LIMIT;
-}
-
 impl<A: Scope> ZabModel<A> {
-    /// True for the scope `Whole`. Only `Elections` is a part of another system.
+    /// True for the type of `zab`, and false for the type of `zab-election`.
     const IS_WHOLE: bool = A::PART_OF.is_none();
 
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
     }
 
-    /// Returns whether this is a model of `zab-election`, converted or not.
-    fn checks_only_elections(&self) -> bool {
-        self.is_converted || !Self::IS_WHOLE
-    }
-
-    /// Returns whether the properties about *beliefs* are checked by default. They compare what a
-    /// node assumes of another with the truth. A search ends at its first violation, and with a
-    /// seeded bug, a false belief would end it before the bug does the harm that it is known for.
-    /// So these properties are then checked only if `--property` names them.
-    fn checks_beliefs(&self) -> bool {
-        self.config.bug.is_none()
-    }
-
-    /// Returns whether liveness is checked by default. A cluster that has lost data to a seeded bug
-    /// may never recover either. Showing that takes far longer than showing the loss, so with a
-    /// safety bug, liveness is checked only on request.
-    fn checks_liveness(&self) -> bool {
-        // `Wrong` is the enum of seeded bugs. Each bug names the property that it violates.
-        let is_chosen =
-            |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
-        let chosen = A::BUGS.iter().find(is_chosen);
-        // The protocol is still safe if there is no seeded bug, or if the bug breaks only liveness.
-        let is_safe = chosen.is_none_or(|bug| {
-            let all = liveness::properties::<A>();
-            all.iter().any(|property| property.name == bug.property)
-        });
-        is_safe && !self.checks_only_elections()
-    }
-
-    /// Returns whether the ghost records all votes. That adds 50% to the states of an election,
-    /// which the generated searches can afford. The recording has no setting of its own, but
-    /// follows `settle-late`: the generated searches have that on, as real servers do, and most
-    /// predefined searches have it off.
+    /// Returns whether the ghost records all votes. That adds 50% to the states of an election, so
+    /// only some searches do it. The recording has no setting of its own. `settle-late` serves as
+    /// the switch, because it is on in the generated searches, as on real servers, and off in most
+    /// predefined searches.
     fn records_votes(&self) -> bool {
         self.config.settles_late
     }
 
     /// Returns whether any client may have requested this command.
     fn is_requested(&self, call: &Call) -> bool {
-        self.requested.contains(call) || self.extra_calls.contains(call)
+        self.requested.contains(call) || self.limit_calls.contains(call)
     }
 
     fn reads_locally(&self) -> bool {
@@ -210,45 +123,11 @@ impl<A: Scope> ZabModel<A> {
     }
 }
 
-/// Returns the configuration of n1 for these bounds and this seeded bug.
-fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
-    let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-    let unless_zero = |setting| Some(value_of(setting)).filter(|value| *value > 0);
-    let voters = bounds.nodes - value_of(&OBSERVERS);
-    // The effects of the setting `limit`.
-    let low = LowLimits::of(bounds, SETTINGS);
-    let server = Config::new(NodeId(1), (1..=voters).map(NodeId));
-    Config {
-        observers: (voters + 1..=bounds.nodes).map(NodeId).collect(),
-        settles_late: value_of(&SETTLE_LATE) > 0,
-        check_quorum: value_of(&CHECK_QUORUM) > 0,
-        counter_max: unless_zero(&COUNTER_MAX).map_or(u32::MAX, u32::from),
-        batch_max: value_of(&BATCH).into(),
-        chunk_max: value_of(&CHUNK).max(1).into(),
-        compact_after: unless_zero(&COMPACT_AFTER).map(u64::from),
-        // The public `Config` cannot get a new field for the lowered thresholds. So `mark` puts
-        // them into the unused upper bits of this number.
-        compact_keep: low.limits.mark(value_of(&KEEP).into()),
-        sessions_max: low.sessions_max(server.sessions_max),
-        sessions_founding: founding_sessions(bounds),
-        bug,
-        ..server
-    }
-}
-
-/// Returns the number of client sessions that the store has from the start. By its session, the
-/// store recognises a client's retry.
-fn founding_sessions(bounds: &Bounds) -> u64 {
-    let for_chunks = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
-    let for_extra_calls = LowLimits::of(bounds, SETTINGS).founding_sessions();
-    let for_clients = register::sessions_used(bounds);
-    for_clients.max(for_chunks).max(for_extra_calls)
-}
-
 impl<A: Scope> ModelSystem for ZabModel<A> {
     type Machine = Zab;
     type Operation = Operation;
     type Object = NonLocalReads;
+    /// A record of past events, such as proposals and deliveries.
     type Ghost = Ghost;
 
     const NAME: &'static str = A::NAME;
@@ -256,9 +135,9 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     /// Promises that no property notices the shortcuts by which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
-    /// The number of states that all generated searches together may use. For `zab`, it is enough
-    /// to search every pair of features, up to the last one: a write with a snapshot in chunks. The
-    /// elections keep the checker's default.
+    /// The number of states that all generated searches together may use. For `zab`, that is enough
+    /// to search every pair of features. The last pair to get its turn is a write with a snapshot
+    /// in chunks. `zab-election` keeps the checker's default.
     const GENERATED_STATES: Option<u64> = match Self::IS_WHOLE {
         true => Some(5_000_000),
         false => None,
@@ -278,10 +157,13 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         A::wide_bounds()
     }
 
+    /// Returns the predefined searches, which a default check runs first.
     fn profiles() -> Vec<Profile> {
         A::profiles()
     }
 
+    /// Returns the minimal searches. A default check *generates* further searches from them, by
+    /// adding *features*: settings, or kinds of events.
     fn bases() -> Vec<Profile> {
         match Self::IS_WHOLE {
             true => features::bases(),
@@ -316,6 +198,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
             "Local Reads" => &[(Limit::Reads, 1)],
             "Session Order" => &[(Limit::Reads, 2)],
+            // "A Majority Goes On" needs a node that stops for good.
             GOES_ON => &[(Limit::Halts, 1)],
             _ => &[],
         }
@@ -329,19 +212,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        // This is the property "Nothing Is Left Behind", for every state. A search normally does
-        // without it, because it checks the stronger property "Whoever Is Healed Catches Up".
-        let mut all = vec![Property::left_behind(
-            |_, _| true,
-            liveness::election_bounds,
-        )];
-        if !self.checks_liveness() {
-            all.extend(liveness::properties());
-        }
-        if !self.checks_beliefs() {
-            all.extend(beliefs::properties(self));
-        }
-        all
+        self.optional_properties()
     }
 
     fn settings() -> &'static [Setting] {
@@ -369,7 +240,6 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let requested = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
-        let extra_calls = LowLimits::of(bounds, SETTINGS).calls().into_iter();
         ZabModel {
             is_converted: false,
             scope: PhantomData,
@@ -377,7 +247,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             config: first_config(bounds, bug.and_then(Wrong::named)),
             first_store: Store::new(founding_sessions(bounds)),
             requested: requested.collect(),
-            extra_calls: extra_calls.map(|(call, _)| call).collect(),
+            limit_calls: limit_calls(bounds),
         }
     }
 
@@ -415,7 +285,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
-    /// Returns the requests that an operator may send at any time: a compaction, and `extra_calls`.
+    /// Returns the requests that an operator may send at any time: a compaction, and `limit_calls`.
     fn administration(&self) -> Vec<Administration<Zab>> {
         let mut requests = vec![Administration {
             limit: Limit::Compactions,
@@ -447,12 +317,9 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         ghost::observe(self, ghost, seen, broken);
     }
 
-    /// Returns whether `judge_step` checks each single step of a node. It does for `zab`, and not
-    /// for `zab-election`.
+    /// Returns whether `judge_step` checks each single step of a node.
     fn has_step_rules(&self) -> bool {
-        // Only the scope `Whole` begins its searches after an election.
-        let is_whole_scope = A::BEGINS_BEHIND_ELECTION;
-        is_whole_scope && !self.is_converted
+        self.checks_steps()
     }
 
     fn judge_step(&self, node: NodeId, before: Option<&Zab>, after: &Zab) -> Vec<Violation> {
@@ -465,27 +332,11 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        // A converted model has the scope `Whole`, so `A` would give it the wrong list. The same
-        // holds in `goals`.
-        let mut all = if self.is_converted {
-            scope::election_properties()
-        } else {
-            A::properties()
-        };
-        if self.checks_beliefs() {
-            all.extend(beliefs::properties(self));
-        }
-        if self.checks_liveness() {
-            all.extend(liveness::properties());
-        }
-        all
+        self.default_properties()
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        match self.is_converted {
-            true => scope::election_goals(),
-            false => A::goals(),
-        }
+        self.selected_goals()
     }
 
     /// Returns whether a search should stop here. With the worst timing, an election never ends, so

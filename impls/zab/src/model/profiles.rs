@@ -33,10 +33,10 @@
 //! | `SETTLE_LATE` | an election waits for a better vote once a quorum agrees |
 
 use super::prefixes::ESTABLISHED;
-use super::{
+use super::settings::{
     CAS, COMPACT_AFTER, COUNTER_MAX, KEEP, LOCAL_READS, OBSERVERS, ROUNDS, SETTLE_LATE,
-    ZabElectionSystem, ZabSystem,
 };
+use super::{ZabElectionSystem, ZabSystem};
 use tribunal_search::bounds::Limit::{
     Breaks, Compactions, Crashes, Halts, Operations, Reads, Retries, Timers,
 };

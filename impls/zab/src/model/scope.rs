@@ -18,7 +18,8 @@ use crate::{BUGS, ELECTION_BUGS, Zab};
 use tribunal_machine::Machine;
 use tribunal_machine::bugs::Bug;
 
-use super::{ROUNDS, ZabModel, ZabSystem, liveness, profiles, properties};
+use super::settings::ROUNDS;
+use super::{ZabModel, ZabSystem, liveness, profiles, properties};
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::system::{Goal, ModelSystem as _, Property};
 
