@@ -7,7 +7,8 @@
 //! This is `tribunal crashes`. In its modules, a *call* is a system call that changes or syncs a
 //! file. A *crash point* is a position between calls at which a node may crash. A *disk* is the set
 //! of files that a crash leaves, and the *disk model* says which are possible. The *search* tries
-//! one disk after another, and has nothing to do with the model checker.
+//! one disk after another, and has nothing to do with the model checker. The search also records
+//! some restarts, and crashes these *recoveries* in turn.
 //!
 //! | step | modules |
 //! |---|---|
@@ -60,11 +61,18 @@ use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
 use self::status::StatusLine;
 use self::trial::{TrialCluster, TrialDisk};
 
-/// The usual length of a search. Without `--for`, the search ends after this time, once each crash
-/// point has had a disk.
+/// The usual length of a search.
 const USUAL_TIME: Time = Time(Duration::from_secs(90));
 
 /// The size of the recording, and of the search through its crashes.
+///
+/// A search has a *result* once it has found a violation, or each crash point has had a disk.
+///
+/// | option | the search ends |
+/// |---|---|
+/// | none | after `USUAL_TIME`, or later at the first result |
+/// | `limit` (`--for`) | at the limit, even without a result |
+/// | `is_one_round` | at the first result, or at the limit if there is one |
 pub struct SearchOptions {
     pub model: DiskModel,
     /// The number of writes that the recorded workload performs.
@@ -73,8 +81,7 @@ pub struct SearchOptions {
     pub targets: Vec<String>,
     /// The time after which everything ends, even if crash points are left.
     pub limit: Option<Time>,
-    /// True if the search makes only one pass. It then ends at the first violation, or when each
-    /// crash point has had a disk.
+    /// True if the search makes only one pass over the crash points.
     pub is_one_round: bool,
     /// True if only the workload is crashed, and not recoveries or the first start.
     pub is_workload_only: bool,
@@ -85,8 +92,8 @@ pub struct SearchOptions {
 }
 
 impl SearchOptions {
-    /// Returns the time after which a violation, or a disk for each crash point, ends the search.
-    fn enough(&self) -> Duration {
+    /// Returns the time for which the search goes on although it has a result.
+    fn least_time(&self) -> Duration {
         if self.is_one_round {
             return Duration::ZERO;
         }
@@ -166,9 +173,10 @@ impl TrialCluster {
         if report.verdict() == Conclusion::Valid {
             let times = SearchTimes {
                 began,
-                enough: options.enough(),
+                enough: options.least_time(),
                 deadline: self.interrupt.deadline(),
-                // The time of a start: the longest restart so far, or else an estimate.
+                // The search reserves time for confirming its violations, in units of one start.
+                // `slowest` is unset if the restart above was cut short, so estimate it then.
                 start: self
                     .slowest
                     .unwrap_or(run.first_start.max(intact_began.elapsed())),
@@ -224,14 +232,15 @@ impl TrialCluster {
     ) -> anyhow::Result<()> {
         let intact = run.intact();
         let disk = TrialDisk {
-            // Kill the nodes after their responses, and require them to answer once more.
+            // Some bugs show only at the next recovery. To save time, the search starts twice only
+            // on disks with half a record, but this single disk can afford it.
             starts_twice: true,
             ..run.trial_disk(&intact)
         };
         let Some(restart) = self.restart_on(&disk).await? else {
-            // A signal or the deadline has cut the restart short. After the deadline, leave the
-            // verdict open, so that the search still begins, and reports how many disks it has not
-            // tried.
+            // A signal or the deadline has cut the restart short. After the deadline, keep the
+            // verdict valid for now. The search then still begins, and reports how many disks it
+            // has not tried.
             if self.interrupt.is_signalled() {
                 report.unknown = Some("interrupted".to_owned());
             }

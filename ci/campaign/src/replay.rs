@@ -1,13 +1,17 @@
 //! Plans the runs with which `replay` tries to reproduce a failure. They end at the first
 //! violation.
 //!
-//! A *script* holds the steps of one scenario, and a *playlist* is the list of a run's scripts. A
-//! *suspect* is a script that may have caused the failure.
+//! A *script* holds the steps of one scenario. A *suspect* is a script that may have caused the
+//! failure. `FailedScripts` finds the suspects, and rewrites them for a replay: it names nodes by
+//! their roles, and drops or relaxes the steps that the failure did not need.
 //!
-//! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take
-//! more than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of
-//! the failed run on new nodes. If all of them are optional and can be repeated, it repeats them
-//! for about a minute.
+//! 1. The first run gives the likeliest suspect 20 rounds: more if they take less than 20 s, and
+//!    fewer if they take more than 2 minutes. Up to two other suspects follow.
+//! 2. A second run plays all scripts of the failed run, on new nodes.
+//!
+//! A script's step may wait for the system, as in `await failover`. If such a wait runs out, the
+//! round has tested nothing, and the verdict may be unknown. In an *optional* script, the verdict
+//! ignores such a round.
 
 use std::time::Duration;
 
@@ -64,21 +68,28 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
     // Some scripts, such as an upgrade, get only one try on the same nodes. Give the suspect
     // several runs on new nodes, and then repeat the original run.
     if !suspects[0].script.can_be_repeated() {
-        let alone = plan.with_playlist(Playlist::new(vec![suspects[0].script.clone()]), None);
+        let alone = with_rounds_of(plan, vec![suspects[0].script.clone()]);
         return Ok([vec![alone; WHOLE_RUNS_MAX], vec![plan.clone()]].concat());
     }
 
     let loops = suspects.iter().enumerate().map(loop_of);
-    let first = plan.with_playlist(Playlist::new(loops.collect()), None);
+    let first = with_rounds_of(plan, loops.collect());
     Ok(vec![first, repeat_whole_list(plan, failure)])
 }
 
-/// Returns a plan that repeats all scripts. An earlier script may have prepared the failure, and
-/// only on some of its nodes.
+/// Returns a plan that plays each of these scripts for its number of rounds, however long that
+/// takes.
+fn with_rounds_of(plan: &Plan, scripts: Vec<Script>) -> Plan {
+    let time_limit = None;
+    plan.with_playlist(Playlist::new(scripts), time_limit)
+}
+
+/// Returns a plan that repeats all scripts, because an earlier script may have prepared the
+/// failure. Say that it damaged the node which a later script made the leader. Scripts choose their
+/// nodes again in each pass, so it may take several passes until both pick the same.
 fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
     let mut whole = plan.clone();
-    // Repeat the list only if all scripts are optional: a round that misses a wait then leaves the
-    // verdict alone.
+    // More passes have more waits that can run out, so repeat only optional scripts.
     if let Some(list) = &mut whole.faults.playlist
         && list
             .scripts
@@ -100,7 +111,7 @@ pub fn join_runs(runs: &[Plan]) -> Plan {
         return first.clone();
     }
     let scripts = [scripts_of(first), scripts_of(last)].concat();
-    last.with_playlist(Playlist::new(scripts), None)
+    with_rounds_of(last, scripts)
 }
 
 /// Returns a suspect's script with its number of rounds. Only the likeliest suspect, of rank 0,

@@ -9,11 +9,9 @@
 //!
 //! `run` calls that once, or several times for scenarios that need new nodes in each round.
 //!
-//! A plan only says where the faults come from. `Plan::load_schedule` turns that into a `Schedule`,
-//! which lists faults with their times and nodes. It generates them from the seed, or reads the
-//! file of `--schedule`. A plan may instead have a `playlist`: the scenarios of a campaign file.
-//! These choose times and nodes as they run, so their schedule has made-up ones, and only shows
-//! which faults to prepare for.
+//! The cluster starts with a `Schedule`, a list of faults with their times and nodes. That comes
+//! from the seed, from `--schedule`, or from a soak. The scenarios of a campaign file (the plan's
+//! `playlist`) get a dummy schedule, which only tells the cluster which faults to prepare for.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -109,13 +107,8 @@ pub async fn run(
         );
         let finished = Box::pin(next_run).await?;
 
-        // Keep the run that decides the verdict, or else the latest. But a run may neither pass nor
-        // decide: a step of its scenario was not completed in time, and the round is tried again or
-        // the time is up. Such a run says nothing, so it never replaces one that passed.
         let is_decided = runs.add(&finished.report, began.elapsed());
-        let has_passed = |run: &FinishedRun| run.report.verdict == Conclusion::Valid;
-        let would_lose_a_pass = kept.as_ref().is_some_and(has_passed) && !has_passed(&finished);
-        let unneeded = if is_decided || !would_lose_a_pass {
+        let unneeded = if should_replace(kept.as_ref(), &finished, is_decided) {
             kept.replace(finished)
         } else {
             Some(finished)
@@ -135,6 +128,17 @@ pub async fn run(
     Ok(kept)
 }
 
+/// Returns whether the `latest` of several runs on new nodes takes the place of the `kept` one.
+fn should_replace(kept: Option<&FinishedRun>, latest: &FinishedRun, is_decisive: bool) -> bool {
+    let has_passed = |run: &FinishedRun| run.report.verdict == Conclusion::Valid;
+    if is_decisive || has_passed(latest) {
+        return true;
+    }
+    // The latest run is inconclusive, because a step of its scenario was not completed in time.
+    // Such a run says nothing, so it never replaces a run that passed.
+    !kept.is_some_and(has_passed)
+}
+
 async fn run_once(
     plan: &Plan,
     faults: FaultSource<'_>,
@@ -151,6 +155,7 @@ async fn run_once(
     };
     let adapter = tribunal_cluster::open_adapter(plan)?;
     plan.check_support(&*adapter, &schedule)?;
+    // The user's own test commands, such as the command after `--`, if there are any.
     let tests = plan.find_tests()?;
     let folder = create_folder(out, plan, &schedule)?;
     // A user who injects the faults sends requests to a socket. Open that early, so that a request
@@ -191,8 +196,9 @@ async fn run_once(
             None => conductor.run_phases(&mut interrupt).await?,
         }
 
-        // If all nodes hang in a run without faults, see whether they recover once the clients
-        // stop.
+        // If all nodes hang in a run without faults, the run is its own control (see step 4): do
+        // they recover once the clients stop? No control is made for remote nodes, or nodes that
+        // stay up.
         if !leave_running && !plan.system.info.is_remote() && !interrupt.is_set() {
             tokio::select! {
                 () = conductor.watch_faultless_hang() => {}
@@ -208,8 +214,9 @@ async fn run_once(
 
     // Step 4.
     record.timeline.enter(Phase::Check);
-    // A *control* repeats the load or the user's tests on a new system without faults. It shows
-    // whether the load itself can cause an outage. It runs only if that can change the verdict.
+    // A *control* repeats the load or the user's tests on a new system without faults. If the
+    // control fails too, the clients may be to blame for an outage, and invalid becomes unknown. If
+    // the control works, the verdict stays invalid.
     let control = Control {
         plan,
         record: &record,
@@ -217,7 +224,7 @@ async fn run_once(
         progress: &progress,
         is_left_running: leave_running,
     };
-    // `watch_faultless_hang` answers the same question, and records its result in the same field.
+    // A run that was its own control has a result already.
     let has_control_result = record.course.control.is_some();
     if !has_control_result {
         record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;

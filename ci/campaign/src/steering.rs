@@ -6,14 +6,14 @@
 //!
 //! 1. One run keeps n3 down for 12 s under full load. On its return, n3 creates `snap/tmp*`, which
 //!    no node has done before.
-//! 2. The soak remembers that file operation as a trigger point, which the code calls a *moment*.
+//! 2. The soak remembers that file operation as a trigger point (a `Moment` in the code).
 //!    It also remembers the *lead*: the node, the load and the outage that led there.
 //! 3. A later run repeats the lead, and kills n3 just as it creates that file.
-//! 4. The recovery from that kill may show further moments, which later runs target in turn.
+//! 4. The recovery from that kill may show further trigger points, which later runs target in turn.
 //!
-//! A moment is a kind of file operation or log line, with numbers and ids masked. Mallory (Meng et
-//! al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults in a similar way, by feedback
-//! from an instrumented program.
+//! A trigger point is a kind of file operation or log line, with numbers and ids masked. Mallory
+//! (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults in a similar way, by
+//! feedback from an instrumented program.
 //!
 //! # The kinds of run
 //!
@@ -21,25 +21,18 @@
 //! options. The `Swarm` makes these variations. They are ordinary plans, scripts and schedules, so
 //! a replay needs nothing that the soak has learnt.
 //!
-//! | run | what it does |
+//! | run | does |
 //! |---|---|
 //! | opening | the same as `tribunal run` |
 //! | blind | random faults, with a varied workload, load and settings |
 //! | walk | only the scenario `walk`, with new parameters in each round |
 //! | explore | step 1: keeps one node away for 1 to 75 s, under up to 10,000 operations a second |
-//! | aim | step 3: injects up to 12 faults at the moments of one lead, rare and untried ones first |
-//! | drill | kills a node many times at common moments, such as the start of a new log segment |
+//! | aim | step 3: injects up to 12 faults at the trigger points of one lead, rare and untried ones first |
+//! | drill | kills a node many times at common trigger points, such as the start of a new log segment |
 //! | stretch | a very large state, very large values, or a minute-long silent cut |
 //!
-//! A soak begins with its opening; see `advance_opening`. After that it repeats `CYCLE`, a list of
-//! *turns* that each ask for one kind of run, and inserts a stretch whenever one is due. A turn may
-//! have nothing to do, as when no moment is known yet. A blind run then takes its place.
-//!
-//! Exploring runs come in *ladders*: one or two runs that keep the same node away for longer and
-//! longer, until it needs a snapshot to catch up.
-//!
-//! A blind run has one to six kinds of fault, and 1, 3 or 6 times the usual number of clients. Its
-//! rate is 500, 2,000 or 10,000 operations a second, and 500 with large values.
+//! A soak begins with its opening. After that, the other kinds take turns, and a stretch comes
+//! whenever one is due.
 //!
 //! # Limits
 //!
@@ -52,16 +45,21 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `sightings` | the moments of a finished run, by their leads |
-//! | `learning` | adds these moments to the soak's memory |
-//! | `ranking` | the pairs of moment and fault that are most worth a try |
+//! | `turns` | the order of the runs |
+//! | `time_budget`, `overhead` | the time for the opening and for each later run |
+//! | `blind_runs`, `steered_runs` | the plans of the runs |
+//! | `interception` | the test of whether nodes work while their file operations are intercepted |
+//! | `sightings` | the trigger points of a finished run, by their leads |
+//! | `learning` | the rules for adding these to the soak's memory |
+//! | `ranking` | the pairs of trigger point and fault that are most worth a try |
 //! | `drills`, `stretches` | the scripts of those runs |
 //! | `ladder` | the outages of exploring runs |
-//! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
+mod blind_runs;
 mod drills;
 mod intent;
+mod interception;
 mod ladder;
 mod learning;
 mod overhead;
@@ -69,20 +67,18 @@ mod pace;
 mod ranking;
 mod schedules;
 mod sightings;
+mod steered_runs;
 mod stretches;
+mod time_budget;
+mod turns;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
-use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_nemesis::{FaultKind, FaultScope, netns, parse_node};
+use tribunal_nemesis::{FaultKind, netns};
 use tribunal_plan::Plan;
-use tribunal_plan::scenarios::OnlyRandom;
-use tribunal_plan::series::{DrawnParts, FileWatch, SeriesState};
 use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_plan::types::NetKind;
 use tribunal_report::coverage::{Choice, DrawnOption};
@@ -90,78 +86,19 @@ use tribunal_report::moment_memory::MomentMemory;
 use tribunal_report::moment_summary::MomentSummary;
 use tribunal_report::moments::{LoadChoice, MomentLead};
 use tribunal_report::run::RunReport;
-use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 use tribunal_report::summary::system_label;
-use tribunal_scripts::Playlist;
 use tribunal_terminal::exit::Conclusion;
-use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
 
-use self::drills::{DrillKind, DrillQueue};
+use self::drills::DrillQueue;
 use self::intent::Intent;
+use self::interception::Interception;
 use self::ladder::Ladder;
 use self::overhead::RunOverhead;
 use self::pace::SteeringPace;
 use self::ranking::AIMED_KINDS;
-use self::schedules::SteeredSchedule;
-use self::stretches::{STRETCH_TIME, Stretch, StretchQueue};
-
-/// A place in the order of a soak's runs, with the kind of run that it asks for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Turn {
-    Blind,
-    Explore,
-    Aim,
-    /// Becomes a blind turn if the soak cannot play the scenario `walk`.
-    Walk,
-    /// Becomes an aimed turn if no such drill is waiting.
-    Drill(DrillKind),
-}
-
-/// The order that the runs of a soak repeat. Blind runs cover everything that no moment leads to:
-/// the other kinds of fault and of workload, and faults on many nodes.
-const CYCLE: [Turn; 13] = [
-    Turn::Blind,
-    Turn::Explore,
-    Turn::Aim,
-    Turn::Walk,
-    Turn::Blind,
-    Turn::Aim,
-    Turn::Drill(DrillKind::Rollover),
-    Turn::Walk,
-    Turn::Blind,
-    Turn::Drill(DrillKind::CatchUp),
-    Turn::Explore,
-    Turn::Aim,
-    Turn::Walk,
-];
-
-/// The turns that come first if the time after the opening is too short for a whole cycle.
-const SHORT_CYCLE: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
-
-/// The opening gets the soak's time divided by this, but at least `OPENING_MIN`, which is the
-/// length of a quick system's default run. `time_for_scenarios` limits later runs in the same way.
-const OPENING_DIVISOR: u32 = 3;
-const OPENING_MIN: Duration = Duration::from_secs(60);
-
-/// In the end, even the best aimed run only repeats faults that were tried at their moments before.
-/// Only one in this many aimed turns makes such a run, and blind runs take the others.
-const REPETITION_PERIOD: usize = 3;
-
-/// One in this many blind runs also plays the built-in scenarios. The others have more time for
-/// random faults.
-const SCRIPT_PERIOD: usize = 3;
-
-/// The length of a walk. It is long enough that the start and the final reads take little of the
-/// run.
-const WALK_TIME: Duration = Duration::from_secs(50);
-
-/// The number of failed starts after which the soak stops intercepting file operations. A single
-/// failure would prove nothing, because a start can fail for other reasons.
-const FAILED_STARTS_MAX: u32 = 3;
-
-/// A constant that is mixed into a run's seed, so that steering has its own random numbers.
-const STREAM: u64 = 0x73_7465_6572;
+use self::stretches::{STRETCH_TIME, StretchQueue};
+use self::turns::Turn;
 
 /// The next run of a soak.
 pub struct ChosenRun {
@@ -181,21 +118,21 @@ pub struct Steering {
     /// part, from 0.
     shard: usize,
     shard_count: usize,
-    /// The moments that this and earlier soaks have seen. `None` if the soak cannot aim.
+    /// The trigger points that this and earlier soaks have seen. `None` if the soak cannot aim.
     memory: Option<MomentMemory>,
     memory_file: PathBuf,
     /// The total time of the earlier soaks that have added to `memory`.
     seconds_before: f64,
     /// The scenarios that the opening runs have reached; `None` once these runs are over.
     opening: Option<BTreeSet<String>>,
-    /// The number of turns of `CYCLE` that have been taken since the opening.
+    /// The number of turns of the cycle that have been taken since the opening.
     cycle_turns: usize,
     /// The numbers of blind and of exploring runs so far.
     blind_runs: usize,
     explorations: usize,
     /// The number of aimed turns that had nothing new to try.
     repeating_turns: usize,
-    /// The ladder whose next run is still to come.
+    /// The series of exploring runs whose next run is still to come.
     ladder: Option<Ladder>,
     drills: DrillQueue,
     stretches: StretchQueue,
@@ -204,30 +141,12 @@ pub struct Steering {
     /// The time of the whole soak, and the part of it that is left.
     limit: Duration,
     time_left: Duration,
-    /// The turns of `SHORT_CYCLE` that are left. They come before those of `CYCLE`.
+    /// The turns that a short soak takes before those of the cycle.
     extra_turns: VecDeque<Turn>,
 }
 
-/// The soak's knowledge of whether nodes work while their file operations are intercepted. A node
-/// that uses `sudo` does not. A run with interception is *watched*.
-///
-/// `learn` updates this after a run that has reached its load, and `excuse_failed_start` after one
-/// that has not.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Interception {
-    /// No run has reached its load yet.
-    Untried,
-    /// The nodes have started only in runs that were not watched. So if they fail to start in a
-    /// watched run, the interception is the suspect.
-    InDoubt { failed_starts: u32 },
-    /// A watched run has reached its load.
-    Works,
-    /// This host cannot intercept, or `FAILED_STARTS_MAX` watched runs have failed to start.
-    Impossible,
-}
-
 impl ChosenRun {
-    /// Returns a run whose faults come from its plan, and are aimed at no moment.
+    /// Returns a run whose faults come from its plan, and are aimed at no trigger point.
     pub fn blind(DrawnPlan { plan, choices }: DrawnPlan) -> ChosenRun {
         ChosenRun {
             plan,
@@ -237,12 +156,8 @@ impl ChosenRun {
         }
     }
 
-    fn is_watched(&self) -> bool {
-        self.plan.series.watches_files()
-    }
-
     /// Returns the workload, sizes and settings of this run, which become part of the lead of each
-    /// of its moments.
+    /// of its trigger points.
     fn load_choice(&self) -> LoadChoice {
         let settings = self
             .choices
@@ -257,8 +172,8 @@ impl ChosenRun {
 }
 
 impl Steering {
-    /// Continues from the moments that earlier soaks have saved in `out`. The soak is shard `part`
-    /// of `parts`, counted from 1, and has the time `limit`.
+    /// Continues from the trigger points that earlier soaks have saved in `out`. The soak is shard
+    /// `part` of `parts`, counted from 1, and has the time `limit`.
     pub fn new(
         swarm: Swarm,
         out: &Path,
@@ -281,11 +196,7 @@ impl Steering {
             shard: part - 1,
             shard_count: parts,
             seconds_before: memory.as_ref().map_or(0.0, |it| it.seconds),
-            // `lacking` returns the reason, if any, why this host cannot intercept file operations.
-            interception: match FaultScope::Disks.lacking(&[]) {
-                Some(_) => Interception::Impossible,
-                None => Interception::Untried,
-            },
+            interception: Interception::on_this_host(),
             opening: if usual.faults.has_scripts() {
                 Some(BTreeSet::new())
             } else {
@@ -343,263 +254,7 @@ impl Steering {
                 return run;
             }
         }
-
-        let extra = self.extra_turns.pop_front();
-        let steered = match extra.unwrap_or_else(|| self.next_turn()) {
-            Turn::Blind => None,
-            Turn::Walk => self.walk(seed),
-            Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
-            Turn::Aim => self.aim(seed),
-            Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
-        };
-        // Extra turns do not advance the cycle.
-        self.cycle_turns += usize::from(extra.is_none());
-        // A blind run fills any turn that has nothing to do.
-        steered.unwrap_or_else(|| self.draw_blind(seed))
-    }
-
-    /// Estimates the time of the next run. `None` during the opening.
-    pub fn next_run_time(&self) -> Option<Duration> {
-        if self.opening.is_some() {
-            return None;
-        }
-        Some(self.overhead.mean()? + self.least_load_time().max(self.swarm.usual().time.length.0))
-    }
-
-    /// Returns the longest time that one run may spend on the built-in scenarios.
-    fn time_for_scenarios(&self) -> Duration {
-        OPENING_MIN.max(self.time_left / OPENING_DIVISOR)
-    }
-
-    /// Returns the shortest time of load that is worth the start and the checks of a run. For a
-    /// slow system, that time is long. But the runs of `SHORT_CYCLE` should still fit, so their
-    /// loads together may take at most half of the time that is left.
-    fn least_load_time(&self) -> Duration {
-        let share = self.time_left / (2 * SHORT_CYCLE.len() as u32);
-        self.overhead
-            .least_load()
-            .min(Duration::from_secs(share.as_secs()))
-    }
-
-    /// Returns the next turn of `CYCLE`, unless an urgent ladder changes the order.
-    ///
-    /// A ladder is urgent if the outages of its first run may have been too short to make the node
-    /// need a snapshot. Its second run then borrows the next turn that is neither blind nor a walk.
-    /// The soak has now explored more often than `CYCLE` asks for. So it pays the turn back, by
-    /// aiming in a later exploring turn.
-    fn next_turn(&self) -> Turn {
-        let turns_so_far = CYCLE.iter().cycle().take(self.cycle_turns + 1);
-        let exploring_turns = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
-        // `exploring_turns` includes the current turn, which `explorations` does not count yet.
-        let has_explored_ahead = self.explorations >= exploring_turns;
-        match CYCLE[self.cycle_turns % CYCLE.len()] {
-            Turn::Blind => Turn::Blind,
-            Turn::Walk => Turn::Walk,
-            _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
-            Turn::Explore if !has_explored_ahead => Turn::Explore,
-            Turn::Explore | Turn::Aim => Turn::Aim,
-            Turn::Drill(kind) => Turn::Drill(kind),
-        }
-    }
-
-    /// Returns a run with random faults and options.
-    fn draw_blind(&mut self, seed: u64) -> ChosenRun {
-        let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
-        self.blind_runs += 1;
-        if !self.blind_runs.is_multiple_of(SCRIPT_PERIOD) {
-            // Turn off the scenarios for this run, with the soak as the reason.
-            drawn
-                .plan
-                .faults
-                .only_random
-                .get_or_insert(OnlyRandom::Soak);
-        }
-        drawn.plan.time = drawn.plan.time.at_least(self.least_load_time());
-        drawn.plan.time.most = self.time_for_scenarios();
-
-        // Look for moments among the file operations, but only after the first turn of the cycle.
-        // That run shows whether the nodes start without interception; see `Interception::InDoubt`.
-        // `choose` has already counted the current turn.
-        let is_after_first_turn = self.cycle_turns > 1;
-        if self.memory.is_some() && is_after_first_turn {
-            self.watch_files(&mut drawn.plan, FileWatch::WithoutWrites);
-        }
-        ChosenRun::blind(drawn)
-    }
-
-    /// Returns a run that only walks. `None` if the soak has no scripts, or its system cannot walk.
-    fn walk(&self, seed: u64) -> Option<ChosenRun> {
-        // Begin with the usual plan, as the opening does.
-        let mut drawn = self.swarm.opening(seed);
-        let plan = &mut drawn.plan;
-        if !plan.faults.has_scripts() || !plan.can_walk() {
-            return None;
-        }
-
-        plan.faults.is_only_walk = true;
-        // The time can grow unless the user has set `--time`.
-        if plan.time.can_grow {
-            let time = WALK_TIME
-                .max(self.least_load_time())
-                .min(self.time_for_scenarios());
-            plan.time.length = Time(time);
-            plan.time.most = time;
-        }
-
-        // A run must normally inject every kind of fault in its plan. The walk leaves some kinds to
-        // the soak's other runs. So mark the kinds as the soak's choice, which lifts that demand.
-        plan.series = SeriesState::InSeries(DrawnParts {
-            has_faults: true,
-            ..DrawnParts::default()
-        });
-        Some(ChosenRun::blind(drawn))
-    }
-
-    /// Returns the next run of the current ladder of outages, or begins a new ladder.
-    fn explore(&mut self, seed: u64) -> Option<ChosenRun> {
-        let ladder = match self.ladder.take() {
-            Some(ladder) => ladder,
-            None => {
-                // The ladder's number selects its node, its kind of fault and its load.
-                let number = self.among_shards(self.memory.as_ref()?.ladders as usize);
-                self.memory.as_mut()?.ladders += 1;
-                Ladder::begin(
-                    self.swarm.usual(),
-                    number,
-                    self.swarm.choose_load(seed, number),
-                )?
-            }
-        };
-
-        let schedule = schedules::explore(self.swarm.usual(), &ladder.outages(), self.pace())?;
-        let lead = ladder.lead();
-        self.explorations += 1;
-        self.run_with_lead(seed, &lead, schedule, Intent::Explore(ladder))
-    }
-
-    /// Returns the best aimed run that is possible. `ranking` proposes *attacks*, each a lead with
-    /// the faults to inject at its moments. `None` leaves the turn to a blind run.
-    fn aim(&mut self, seed: u64) -> Option<ChosenRun> {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
-        let (usual, pace) = (self.swarm.usual(), self.pace());
-        let can_intercept = self.interception != Interception::Impossible;
-        let ranked = ranking::rank(self.memory.as_ref()?, usual, pace, can_intercept, &mut rng);
-
-        let (run, has_untried_pair) = ranked.into_iter().find_map(|attack| {
-            let schedule = schedules::attack(usual, &attack, pace, &mut rng)?;
-            let intent = Intent::Aim(attack.lead.clone());
-            let run = self.run_with_lead(seed, &attack.lead, schedule, intent)?;
-            Some((run, attack.has_untried_pair()))
-        })?;
-
-        // Every pair of a moment and a fault in this run may have been tried before.
-        if !has_untried_pair {
-            self.repeating_turns += 1;
-            if !self.repeating_turns.is_multiple_of(REPETITION_PERIOD) {
-                return None;
-            }
-        }
-        Some(run)
-    }
-
-    /// Returns the next drill of this kind, or `None` if none is waiting or it is not possible. A
-    /// drill is written as a `Playlist`, a list of scripts.
-    fn drill(&mut self, seed: u64, kind: DrillKind) -> Option<ChosenRun> {
-        let drill = self.drills.take(kind)?;
-        let lead = drill.lead.clone();
-
-        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
-        let usual = self.swarm.usual();
-        let playlist = drill.write_scripts(usual, &mut rng)?;
-        let fixed_time = (!usual.time.can_grow).then_some(usual.time.length);
-
-        // A drill needs the same full load as an aimed run. `run_with_lead` builds that, but takes
-        // a schedule and not scripts. So give it a stand-in with the faults of the scripts, and put
-        // the scripts in its place afterwards.
-        let outline = usual
-            .with_playlist(playlist.clone(), fixed_time)
-            .load_schedule();
-        let stand_in = SteeredSchedule {
-            faults: outline.ok()?.faults,
-            length: usual.time.length.0,
-        };
-        let run = self.run_with_lead(seed, &lead, stand_in, Intent::Aim(lead.clone()))?;
-        Some(ChosenRun {
-            plan: run.plan.with_playlist(playlist, fixed_time),
-            schedule: None,
-            ..run
-        })
-    }
-
-    /// Returns the run for a stretch. `None` if the soak cannot aim, `--time` has fixed the length
-    /// of runs, or the system does not allow this stretch.
-    fn stretch(&self, seed: u64, stretch: Stretch) -> Option<ChosenRun> {
-        let usual = self.swarm.usual();
-        if self.memory.is_none() || !usual.time.can_grow {
-            return None;
-        }
-        let playlist = Playlist::new(vec![with_names(usual.system.names(), || {
-            stretch.write_script(usual)
-        })?]);
-        // Skip a stretch whose faults this run would refuse.
-        usual
-            .with_playlist(playlist.clone(), None)
-            .load_schedule()
-            .ok()?;
-
-        let load = LoadChoice {
-            workload: usual.load.workload.name.to_owned(),
-            sizes: stretch.sizes().to_string(),
-            settings: Vec::new(),
-        };
-        let drawn = self
-            .swarm
-            .steer(seed, &load, (&Schedule::default(), STRETCH_TIME))
-            .ok()?;
-        let mut plan = drawn.plan.with_playlist(playlist, None);
-        // Leave out the burst of contention with which a load usually begins.
-        plan.load.pressure = Time::default();
-        Some(ChosenRun {
-            plan,
-            choices: drawn.choices,
-            schedule: None,
-            intent: Intent::Stretch,
-        })
-    }
-
-    /// Returns a run with the load of `lead` and these faults, in which the writes of the lead's
-    /// node are watched too. `None` if that is not possible: the lead may come from an earlier
-    /// soak, and the manifest may have changed since.
-    fn run_with_lead(
-        &self,
-        seed: u64,
-        lead: &MomentLead,
-        steered: SteeredSchedule,
-        intent: Intent,
-    ) -> Option<ChosenRun> {
-        let schedule = Schedule {
-            seed,
-            faults: steered.faults,
-            last: None,
-        };
-        let drawn = self
-            .swarm
-            .steer(seed, &lead.load, (&schedule, steered.length));
-        let DrawnPlan { mut plan, choices } = drawn.ok()?;
-
-        self.watch_files(&mut plan, FileWatch::WithWritesOf(parse_node(&lead.node)?));
-        Some(ChosenRun {
-            plan,
-            choices,
-            schedule: Some(schedule),
-            intent,
-        })
-    }
-
-    fn watch_files(&self, plan: &mut Plan, watch: FileWatch) {
-        if self.interception != Interception::Impossible {
-            plan.series.watch_files(watch);
-        }
+        self.take_turn(seed)
     }
 
     /// Converts an index within this shard to an index among all shards, so that no two shards make
@@ -616,58 +271,6 @@ impl Steering {
             Duration::from_millis(restart_ms),
             self.least_load_time(),
         )
-    }
-
-    /// Records that a run never reached its load. Returns a reason to discard the run, if the
-    /// interception of its file operations may be the only cause.
-    pub fn excuse_failed_start(&mut self, run: &ChosenRun) -> Option<&'static str> {
-        let Interception::InDoubt { failed_starts } = self.interception else {
-            return None;
-        };
-        if !run.is_watched() {
-            return None;
-        }
-
-        let failed_starts = failed_starts + 1;
-        if failed_starts < FAILED_STARTS_MAX {
-            self.interception = Interception::InDoubt { failed_starts };
-            return Some("the nodes did not start while their calls on files were intercepted");
-        }
-        self.interception = Interception::Impossible;
-        Some(
-            "the nodes do not start while their calls on files are intercepted, so faults now target only log lines",
-        )
-    }
-
-    /// Decides after an opening run whether to repeat it. It is repeated if some scenario has not
-    /// been reached yet, the last run has reached a new one, and there is time. Otherwise the
-    /// opening ends, and a short soak gets `SHORT_CYCLE`.
-    ///
-    /// With `--faults all`, the opening is never repeated. One run then takes minutes, and spends
-    /// half of its time on random faults. A second would leave a short soak no time to aim, so the
-    /// missing scenarios are left to blind runs.
-    fn advance_opening(&mut self, scenarios: &[ScenarioReport]) {
-        let Some(reached) = &mut self.opening else {
-            return;
-        };
-        let with = |result| scenarios.iter().filter(move |it| it.result == result);
-
-        let reached_before = reached.len();
-        reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
-        let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
-        let passed = self.limit - self.time_left;
-        // Repeat the opening only if a second run like the first would fit into its share.
-        let is_too_long =
-            self.swarm.usual().faults.has_all_kinds || 2 * passed > self.limit / OPENING_DIVISOR;
-        if !is_complete && !is_too_long && reached.len() > reached_before {
-            return;
-        }
-
-        self.opening = None;
-        let cycle_time = CYCLE.len() as u32 * self.next_run_time().unwrap_or(passed);
-        if cycle_time > self.time_left {
-            self.extra_turns = SHORT_CYCLE.into();
-        }
     }
 
     /// Learns from a finished run, whose folder must still exist. `passed` is the soak's time so
@@ -687,11 +290,7 @@ impl Steering {
         self.advance_opening(&report.scenarios);
 
         if report.load_phase().is_some() {
-            self.interception = match self.interception {
-                _ if run.is_watched() => Interception::Works,
-                Interception::Untried => Interception::InDoubt { failed_starts: 0 },
-                known => known,
-            };
+            self.interception = self.interception.after_start_of(run);
         }
 
         let (usual, pace) = (self.swarm.usual(), self.pace());
@@ -709,8 +308,8 @@ impl Steering {
             self.drills.add(&moments_by_lead, &ladder.lead().node);
         }
 
-        // Add the moments to the memory. New kinds of file operation after an outage suggest that
-        // the node has installed a snapshot, so they decide whether the ladder goes on.
+        // Add the trigger points to the memory. New kinds of file operation after an outage suggest
+        // that the node has installed a snapshot, so they decide whether the ladder goes on.
         let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
         let leads_with_new_calls = learning::learn(
             memory,
@@ -767,6 +366,7 @@ fn aimable_kinds(swarm: &Swarm) -> Vec<FaultKind> {
 mod tests {
     use serde_json::json;
     use tribunal_plan::UserOptions;
+    use tribunal_report::scenarios::ScenarioReport;
 
     use super::*;
 

@@ -9,23 +9,25 @@
 //! A `Plan` has the options of the whole run, and a `NodePlan` the addresses and the data folder of
 //! one node. A node's *status* is its response to the probe, such as whether it leads.
 //!
-//! This file has the commands that start a node, then the requests for statuses, and then the two
-//! traits. The child modules add changes of members, the step `start`, and changes of version.
+//! | module | adds to `LiveCluster` |
+//! |---|---|
+//! | `statuses` | requests and polls for the nodes' responses to the probe |
+//! | `members`, `starts`, `versions` | changes of members, the step `start`, and changes of version |
+//! | `crate::lifecycle` | `is_running`, `status`, `last_lines`, `restarts` and `recorder` |
 
 mod members;
 mod starts;
+mod statuses;
 mod versions;
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::RwLock;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::timeout;
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::service::Service;
 use tribunal_nemesis::cluster::{Dependency, QuietPeriod};
@@ -45,6 +47,8 @@ use tribunal_runtime::adapter::{
     NodeStatus,
 };
 
+pub use self::statuses::NodePoller;
+use self::statuses::WaitFor;
 use super::damage_reads::DamageReads;
 use super::lifecycle::Lifecycle;
 use super::maintenance::Maintenance;
@@ -54,18 +58,8 @@ use super::run_state::RunState;
 use super::workers::has_timed_out;
 use super::{commands, quiet_period};
 
-/// The time, from the requests on, for which the other nodes' statuses are awaited if one node
-/// reports that it leads. Another may lead in a later term.
-const LEADER_GRACE: Duration = Duration::from_millis(500);
-
 /// The time limit for a status that is to show open transactions, which are soon over.
 const TRANSACTIONS_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// The time that the connection of a poll gets to close.
-const CLOSING_TIME: Duration = Duration::from_millis(50);
-
-/// The interval at which a node's process is checked for an exit, between two polls.
-const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A handle on the running nodes, through which faults are injected and statuses are read.
 pub struct LiveCluster {
@@ -83,6 +77,7 @@ pub struct LiveCluster {
     /// The services that must be up before each node is started. A node that is restarted whenever
     /// it exits has none: it simply fails and starts again until they are up.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
+    /// The state for starting, probing and restarting the nodes.
     pub(crate) lifecycle: Lifecycle,
     /// The command that installs a third-party system, as a hint for the user.
     pub needs: Option<String>,
@@ -93,26 +88,6 @@ pub struct LiveCluster {
     poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
     /// The periods during which each node ran each version of its program.
     version_spans: Mutex<Vec<VersionSpan>>,
-}
-
-/// The responses that a request for statuses waits for.
-#[derive(Clone, Copy, PartialEq)]
-enum WaitFor {
-    AllNodes,
-    /// Once a node has reported that it leads, the wait ends at `LEADER_GRACE`.
-    Leader,
-}
-
-/// The state collected by polling every node. Dropping this value stops the polls.
-pub struct NodePoller<T> {
-    state: Arc<Mutex<T>>,
-    _polls: JoinSet<()>,
-}
-
-impl<T> NodePoller<T> {
-    pub fn state(&self) -> MutexGuard<'_, T> {
-        self.state.lock()
-    }
 }
 
 impl LiveCluster {
@@ -159,12 +134,12 @@ impl LiveCluster {
     }
 
     fn command_of(&self, plan: &NodePlan) -> Result<NodeCommand, String> {
-        // Only a system with a manifest can report assertions, and the command `crashes` does not
-        // read them.
+        // A node gets a folder in which it can report assertions through an SDK of Antithesis, a
+        // testing service. Only a system with a manifest can do so. The command `crashes` does not
+        // read assertions, and is the only command that records file calls.
         let has_manifest = self.run.system.described_in().is_some();
-        // Only that command has a recorder of file calls.
-        let is_for_crashes = self.recorder().is_some();
-        let reports_assertions = has_manifest && !is_for_crashes;
+        let file_call_recorder = self.recorder();
+        let reports_assertions = has_manifest && file_call_recorder.is_none();
         commands::node_command(&*self.run.system, plan, reports_assertions)
     }
 
@@ -175,118 +150,6 @@ impl LiveCluster {
             self.update_command(plan)?;
         }
         Ok(())
-    }
-
-    /// Returns the status of every node that is running and responds.
-    pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
-        let limit = self.run.system.patience().status;
-        self.statuses_within(&self.nodes(), limit, WaitFor::AllNodes)
-            .await
-    }
-
-    /// Returns those of the given nodes that report that they lead.
-    pub async fn leaders_among(&self, nodes: &[Node]) -> Vec<Leader> {
-        let limit = self.run.system.patience().status;
-        let statuses = self
-            .statuses_within(nodes, limit, WaitFor::Leader)
-            .await
-            .into_iter();
-        let leading = statuses.filter(|(_, status)| status.leads);
-        leading
-            .map(|(node, status)| Leader {
-                node,
-                epoch: status.epoch,
-            })
-            .collect()
-    }
-
-    /// Polls the status of every node, at intervals of `pause`. `record` folds each result into a
-    /// state that begins as `first`. It receives the times of the request and of the response since
-    /// the history began, and no status if the process is not running.
-    pub fn poll_nodes<T: Send + 'static>(
-        self: &Arc<LiveCluster>,
-        pause: Duration,
-        first: T,
-        record: impl Fn(&mut T, Node, Range<Duration>, Option<NodeStatus>) + Copy + Send + 'static,
-    ) -> NodePoller<T> {
-        let state = Arc::new(Mutex::new(first));
-        let mut polls = JoinSet::new();
-        for index in 0..self.run.plans.len() {
-            let (cluster, state) = (Arc::clone(self), Arc::clone(&state));
-            let poll: BoxFuture<'static, ()> = Box::pin(async move {
-                let plan = &cluster.run.plans[index];
-                loop {
-                    let permit = cluster.poll_locks[&plan.node].read().await;
-                    let asked = cluster.run.recorder.started().elapsed();
-                    let mut status = None;
-                    if cluster.is_running(plan.node) {
-                        status = cluster.status(plan).await.ok();
-                    }
-
-                    // To `record`, a missing status means that the process is gone. A running node
-                    // that does not respond is in an unknown state, and may even lead, so skip it.
-                    if status.is_some() || !cluster.is_running(plan.node) {
-                        let answered = cluster.run.recorder.started().elapsed();
-                        record(&mut state.lock(), plan.node, asked..answered, status);
-                    }
-
-                    // Keep the lock a little longer. Otherwise a fault could cut the poll's
-                    // connection as it closes, and count that as an effect.
-                    sleep(CLOSING_TIME).await;
-                    drop(permit);
-                    cluster.await_next_poll(plan.node, asked + pause).await;
-                }
-            });
-            polls.spawn(poll);
-        }
-
-        NodePoller {
-            state,
-            _polls: polls,
-        }
-    }
-
-    /// Waits until the run's time `due`. Returns early if the node is not running, so that its exit
-    /// is reported at once.
-    async fn await_next_poll(&self, node: Node, due: Duration) {
-        while self.run.recorder.started().elapsed() < due && self.is_running(node) {
-            sleep(EXIT_CHECK_INTERVAL).await;
-        }
-    }
-
-    /// Returns the statuses of `nodes`, like [`Self::statuses`] but with this time limit.
-    async fn statuses_within(
-        &self,
-        nodes: &[Node],
-        limit: Duration,
-        wait_for: WaitFor,
-    ) -> BTreeMap<Node, NodeStatus> {
-        let mut requests = JoinSet::new();
-        let is_alive = |node: &&Node| self.is_running(**node) && self.check_alive(**node).is_ok();
-        for &node in nodes.iter().filter(is_alive) {
-            let run = Arc::clone(&self.run);
-            let ask: BoxFuture<'static, _> = Box::pin(async move {
-                let plan = &run.plans[usize::from(node) - 1];
-                let status = timeout(limit, run.system.status(plan)).await;
-                // If the probe gave no term, take it from the node's log.
-                Some((node, run.outputs.with_term(node, status.ok()?.ok()?)))
-            });
-            requests.spawn(ask);
-        }
-        let mut statuses = BTreeMap::new();
-        let end_of_grace = Instant::now() + LEADER_GRACE;
-        // Each request has its own timeout. This deadline only cuts the wait short once a leader is
-        // known.
-        let mut deadline = end_of_grace + limit;
-        while let Ok(Some(answer)) = timeout_at(deadline, requests.join_next()).await {
-            if let Ok(Some((node, status))) = answer {
-                if wait_for == WaitFor::Leader && status.leads {
-                    deadline = end_of_grace;
-                }
-                statuses.insert(node, status);
-            }
-        }
-        statuses
     }
 
     /// Returns the nodes' system calls on their files, if they were counted.
@@ -402,8 +265,9 @@ impl Cluster for LiveCluster {
 
     /// Notes that a node has outlived a fault that may still make it exit.
     fn note_survivor(&self, node: Node) {
-        // Without a client to probe it, a node that is about to exit still looks healthy. So blame
-        // the fault for an exit that comes soon after the heal.
+        // The heal sends each node with clients a request, which shows if the node is shutting
+        // down. Any other node looks healthy until it exits. So blame the fault for an exit that
+        // comes soon after the heal.
         if !self.can_ask_as_client(node) {
             self.restarts().allow_late_exit(node);
         }
@@ -441,6 +305,7 @@ impl Cluster for LiveCluster {
     fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.links.set_power(node, is_on);
+            // A power loss rewrites the node's files, so a container must mount them again.
             self.lifecycle.note_changed_disk(node);
             self.restarts().set_power(node, is_on).await;
         })
@@ -448,11 +313,14 @@ impl Cluster for LiveCluster {
 
     fn is_kept_alive(&self, node: Node) -> bool {
         let disk = self.host.disk(node);
-        // A disk that is prepared for faults refuses `io_uring` and Linux AIO, whose writes it
-        // cannot follow. A node that fails without them is restarted with them allowed. `refusal`
-        // is set while they are refused, and `unseen` once they are allowed.
-        let wants_async_io = disk.is_some_and(|it| it.refusal().or(it.unseen()).is_some());
-        self.restarts().keeps_alive(node, wants_async_io)
+        // A disk that is prepared for faults refuses `io_uring` and Linux AIO. A node that has
+        // tried them and then fails is restarted with them allowed.
+        let has_tried_io_uring = disk.is_some_and(|disk| {
+            let was_refused = disk.refusal().is_some();
+            let was_allowed_later = disk.unseen().is_some();
+            was_refused || was_allowed_later
+        });
+        self.restarts().keeps_alive(node, has_tried_io_uring)
     }
 
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {

@@ -1,25 +1,24 @@
 //! Sets up a cluster: its network, and the files, clock and disk of each node.
 //!
-//! Faults on clocks and disks need hooks that are in place when a node's process starts. The hooks
-//! on a disk slow the node down. So this file works out in advance which faults may hit each node,
-//! and installs only the hooks that those need.
+//! The nodes run either as local processes under a supervisor, or on other hosts. The module
+//! `hooks` chooses the faulty disk and the fake clock of a local node.
+
+mod hooks;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context;
 use tokio::sync::mpsc;
-use tribunal_adapter::{NodePlan, System};
-use tribunal_nemesis::clock::FakeClock;
+use tribunal_adapter::System;
+use tribunal_nemesis::Node;
 use tribunal_nemesis::disk::FaultyDisk;
 use tribunal_nemesis::disk::crash::CallRecorder;
 use tribunal_nemesis::process::{
     ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
 };
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction, Node};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_terminal::exit::usage;
@@ -179,8 +178,8 @@ impl ClusterStart<'_> {
                 .with_context(|| format!("create {}", directory.display()))?;
 
             let from_manifest = system.manners(node);
-            // With `marks_log`, the harness writes a line into the log at each restart. Only
-            // systems with a manifest get that.
+            // `marks_log` writes a line into the log at each restart. A manifest's probes and
+            // patterns need that line to tell the current process's output from earlier output.
             let mut setup = NodeSetup {
                 namespace: network.namespaces.get(&node.node).cloned(),
                 marks_log: system.described_in().is_some(),
@@ -208,120 +207,5 @@ impl ClusterStart<'_> {
             processes.insert(node.node, (command, setup));
         }
         Ok(processes)
-    }
-
-    /// Returns a disk that intercepts the file calls of a node, or `None` if nothing needs one.
-    ///
-    /// A disk has three settings, and each costs time:
-    ///
-    /// - Its level, a `DiskCall`. `Sync` intercepts syncs, `Write` also writes, and `Read` also
-    ///   reads. The levels compare in that order.
-    /// - An undo log of the unsynced changes, which a power loss discards. A new disk has one, and
-    ///   `without_account` turns it off.
-    /// - `with_moments`, which provides trigger points. The disk then counts all calls, and also
-    ///   intercepts those that create, rename or delete files.
-    ///
-    /// The settings depend on how much is known about the faults in advance:
-    ///
-    /// 1. The user asks for faults during the run (`tribunal up`): be ready for a power loss.
-    /// 2. Scenarios choose power losses during the run: be ready for one at any trigger point.
-    /// 3. Otherwise, the schedule lists the faults: take the least that they need.
-    fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
-        // Case 1.
-        if self.may_be_asked_for(FaultScope::Disks) {
-            return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
-        }
-
-        // Case 2. Unless the schedule is from a file, a run with power losses may add some that the
-        // schedule does not list.
-        let faults = &self.plan.faults;
-        let may_get_unscheduled_loss = faults.may_cut_any_power()
-            && !faults.is_on_demand
-            && self
-                .plan
-                .kinds_for(node.node)
-                .contains(&FaultKind::PowerLoss);
-        let plays_scenarios = faults.has_steps();
-        if may_get_unscheduled_loss && plays_scenarios {
-            return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write).with_moments());
-        }
-
-        self.make_disk_for_schedule(node, may_get_unscheduled_loss)
-    }
-
-    /// Case 3 of `make_disk`. Works out the undo log, the level and the trigger points, in this
-    /// order.
-    fn make_disk_for_schedule(
-        &self,
-        node: &NodePlan,
-        may_get_unscheduled_loss: bool,
-    ) -> Option<FaultyDisk> {
-        // A scenario from a file may choose any node of a service. So a fault that the schedule has
-        // for one of those nodes may hit this one instead.
-        let has_written_scenarios = self.plan.faults.playlist.is_some();
-        let interchangeable = if has_written_scenarios {
-            self.plan.system.services().service_of(node.node)?.nodes()
-        } else {
-            node.node..=node.node
-        };
-        let may_lose_power = may_get_unscheduled_loss
-            || interchangeable
-                .clone()
-                .any(|it| self.schedule.may_cut_power(Some(it)));
-
-        // `asks_of` returns the level that the schedule's faults need at a node, if any.
-        let level_for_faults = interchangeable
-            .filter_map(|it| self.schedule.asks_of(it))
-            .max();
-        // A soak may count the calls of a run, to learn trigger points for its later runs.
-        let level_for_soak = self.plan.series.counted_calls(node.node);
-        let level = level_for_faults.max(level_for_soak);
-        let disk = match (may_lose_power, level) {
-            (true, _) => FaultyDisk::new(node.data.clone(), level.unwrap_or_default()),
-            (false, Some(level)) => FaultyDisk::new(node.data.clone(), level).without_account(),
-            (false, None) => return None,
-        };
-
-        // A fault that waits for a file to be created, renamed or deleted needs those calls too.
-        let mut awaited_by_faults = self.schedule.awaited_actions();
-        let needs_trigger_points = level_for_soak.is_some()
-            || has_written_scenarios
-            || awaited_by_faults.any(FileAction::changes_names);
-        if needs_trigger_points {
-            return Some(disk.with_moments());
-        }
-        Some(disk)
-    }
-
-    /// Returns a fake clock for the node in this folder, if any fault changes a clock.
-    fn make_clock(&self, directory: &Path) -> anyhow::Result<Option<Arc<FakeClock>>> {
-        if self.may_be_asked_for(FaultScope::Clocks) {
-            // Ignore a failure: few users ask for this fault, and its report says if a node has no
-            // clock.
-            return Ok(FakeClock::new(directory).ok().map(Arc::new));
-        }
-
-        if !self
-            .plan
-            .faults
-            .requested_kinds(self.schedule)
-            .contains(&FaultKind::Clock)
-        {
-            return Ok(None);
-        }
-        match FakeClock::new(directory) {
-            Ok(clock) => Ok(Some(Arc::new(clock))),
-            Err(why) => refuse!("{why}; try another --out"),
-        }
-    }
-
-    /// Returns whether the user can ask for a fault on this part of the nodes during the run.
-    fn may_be_asked_for(&self, scope: FaultScope) -> bool {
-        let faults = &self.plan.faults;
-        let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
-        // `lacking` gives the reason why such faults cannot be injected. That may be this host, or
-        // one of the given programs, as with the clocks of Go. The empty list asks only about the
-        // host.
-        faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }
 }

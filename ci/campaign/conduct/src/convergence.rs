@@ -5,16 +5,17 @@
 //! `read_back` waits for that between two rounds, and `await_agreement` before the final reads.
 //! Both read the whole object at every node again and again, with the workload's `probe()`. They
 //! record none of these reads in the history.
+//!
+//! An overloaded host may take time from the nodes. `ExtraTime` then extends the wait before the
+//! final reads. The extension ends once the nodes have had enough time without making progress.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tribunal_adapter::{Completion, Invocation};
-use tribunal_cluster::probes;
 use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
-use tribunal_plan::deadlines::Deadlines;
 use tribunal_record::course::{ReadBack, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_report::phase::Phase;
@@ -35,13 +36,7 @@ use crate::settling::poll_interval;
 /// 2. All nodes have the same other value, and a quarter of the time has passed. An update with an
 ///    unknown outcome may have taken effect, so a counter may never show that sum.
 /// 3. The time is up. If the nodes disagree and the host is overloaded, `extra` may extend it.
-pub async fn await_agreement(
-    run: &RunState,
-    deadlines: Deadlines,
-    extra: &mut ExtraTime<'_>,
-) -> Option<Digests> {
-    await_log_catch_up(run, deadlines).await;
-
+pub async fn await_agreement(run: &RunState, extra: &mut ExtraTime<'_>) -> Option<Digests> {
     // The workload sets the usual limit, and the manifest's `limits.settle` may raise it.
     let usual_limit = run.workload().settle_time();
     let is_converging = !usual_limit.is_zero();
@@ -63,8 +58,7 @@ pub async fn await_agreement(
             have_all_updates,
         } = read_all_nodes(run, &probe, deadline).await;
         let has_all_nodes = responses.len() == run.client_plans().len();
-        // An overloaded host does not explain nodes that respond promptly and make no progress. So
-        // tell `extra` how long these reads took, and whether they found no change.
+        // Only prompt reads that show no change count as a lack of progress.
         extra.note_look(
             asked.elapsed(),
             has_all_nodes && responses == previous_responses,
@@ -75,8 +69,8 @@ pub async fn await_agreement(
         if let Some((node, value)) = differing {
             let (one, first_value) = &responses[0];
             let [first, second] = [first_value, value].map(describe_value);
-            // This message is for the end of the wait. So it names the limit, or the longer time of
-            // an extended wait.
+            // The user sees this message only after the wait has run out. So it already names the
+            // whole limit, or the longer time of an extended wait.
             let waited = began.elapsed().clamp(time_to_agree, deadline - began);
             let time = HumanTime(waited);
             result = Digests::Disagree(format!(
@@ -92,7 +86,7 @@ pub async fn await_agreement(
         if all_agree && may_end {
             break;
         }
-        // Case 3.
+        // Case 3. An extension lasts for one more pass, so `extra` is asked again on each.
         if began.elapsed() >= time_to_agree {
             let is_disagreement = matches!(result, Digests::Disagree(_));
             let is_extended = is_disagreement && extra.extends(began..began + time_to_agree);
@@ -110,15 +104,6 @@ pub async fn await_agreement(
     // update. So the final reads must not begin sooner, however quickly the replicas have agreed.
     sleep_until(began + SETTLE_TIME).await;
     Some(result)
-}
-
-/// Waits until every node has the last known message of each log. Only the workload `log` has such
-/// `awaited_reads`. It does not converge, but needs this wait before its final reads.
-async fn await_log_catch_up(run: &RunState, deadlines: Deadlines) {
-    let awaited = run.workload().awaited_reads();
-    let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
-    let until = Instant::now() + deadlines.log_catch_up();
-    probes::await_values(run, &awaited, until, is_empty).await;
 }
 
 /// Waits between two rounds until the nodes that respond have the same value, and none certainly
@@ -215,11 +200,19 @@ mod tests {
         node = { command = ['true'], ports = [7000] }
         client = { command = ['true'], workloads = ['g-set'] }";
 
+    #[derive(Debug, PartialEq)]
+    enum End {
+        Agreed,
+        /// The replicas differ, and the extra time has shown that the host is not the cause.
+        OverloadRuledOut,
+        /// The replicas differ, and the extra time has shown nothing.
+        TimeUp,
+    }
+
     /// Waits for replicas of which n3 has `count` elements at each second, and the others have 100.
     /// The limit is 180 s, and the host withholds `withheld_ms` of each second from the nodes.
-    /// Returns whether they agree in the end, whether extra time gave them back what they had lost,
-    /// and the whole seconds of the wait.
-    async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (bool, bool, u64) {
+    /// Returns the end of the wait, and its whole seconds.
+    async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (End, u64) {
         let system = tempfile::tempdir().unwrap();
         std::fs::write(system.path().join("system.toml"), MANIFEST).unwrap();
         let plan = resolved(json!({ "system": system.path(), "seed": 1 })).unwrap();
@@ -238,27 +231,37 @@ mod tests {
 
         let (began, host) = (Instant::now(), busy_host(withheld_ms));
         let mut extra = ExtraTime::new(&host, plan.deadlines);
-        let result = await_agreement(&run, plan.deadlines, &mut extra).await;
-        let do_agree = matches!(result, Some(Digests::Agree(_)));
-        (do_agree, extra.is_made_up, began.elapsed().as_secs())
+        let result = await_agreement(&run, &mut extra).await;
+        let end = match (matches!(result, Some(Digests::Agree(_))), extra.is_made_up) {
+            (true, false) => End::Agreed,
+            (false, true) => End::OverloadRuledOut,
+            (false, false) => End::TimeUp,
+            (true, true) => panic!("replicas that agree have made progress"),
+        };
+        (end, began.elapsed().as_secs())
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_busy_host_does_not_explain_replicas_without_progress() {
-        assert_eq!(wait(600, |_| 61).await, (false, true, 205));
+        // After the limit, the nodes must get 10 s without progress. At 40 %, that takes 25 s.
+        assert_eq!(wait(600, |_| 61).await, (End::OverloadRuledOut, 180 + 25));
     }
 
     #[tokio::test(start_paused = true)]
     async fn replicas_that_are_only_slow_on_a_busy_host_are_not_blamed() {
         let late = |second| if second < 200 { 61 } else { 100 };
-        assert_eq!(wait(600, late).await, (true, false, 200));
-        assert_eq!(wait(600, |second| second / 10).await, (false, false, 360));
+        assert_eq!(wait(600, late).await, (End::Agreed, 200));
+        // Each new element restarts the 10 s. The extension lasts at most as long as the limit.
+        assert_eq!(
+            wait(600, |second| second / 10).await,
+            (End::TimeUp, 2 * 180)
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_extra_time_is_spent_if_it_cannot_change_the_verdict() {
-        assert_eq!(wait(0, |_| 61).await, (false, false, 180));
+        assert_eq!(wait(0, |_| 61).await, (End::TimeUp, 180));
         // At this rate, no extension could give the nodes enough time.
-        assert_eq!(wait(990, |_| 61).await, (false, false, 180));
+        assert_eq!(wait(990, |_| 61).await, (End::TimeUp, 180));
     }
 }

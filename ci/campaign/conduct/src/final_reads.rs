@@ -5,38 +5,23 @@
 //! fails, and gives up once its node has responded to nothing for the limit `silence`. The result
 //! is a list of `MissedReads`, with an entry for each node that did not finish.
 //!
-//! A `FinalReader` has three nested loops. `read_all` goes through its share of the reads.
-//! `read_to_end` repeats one read until its result is complete and up to date. `await_answer`
-//! repeats one request until it has a response. The readers of a node share its `NodeAnswers`, and
-//! all readers share the `ReadBoard`.
-//!
-//! Every read needs a response from some node. But a healthy node may *refuse* reads, which means
-//! that it fails them promptly. Its readers then stop sooner:
-//!
-//! | possible reason for the refusals | its readers stop once | listed as missed |
-//! |---|---|---|
-//! | it is a standby, or a follower of the only leader | one other node has served all reads | yes |
-//! | it has only some shards | the nodes have served all reads between them | no |
-//! | either of these, between rounds | the nodes have served all reads between them | no |
-//!
-//! The *recovery rule* watches these reads too. It demands that a node serves again within a limit,
-//! and calls a miss of that limit a *lapse*. It expects that only of a node that has responded
-//! while no fault was in place, which `has_answered_probe` tells.
+//! This file starts the readers and collects their results. The module `reader` has the loops of
+//! one reader, and `giving_up` decides what a reader does about a node that fails or refuses.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod giving_up;
+mod reader;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tribunal_cluster::run_state::RunState;
-use tribunal_cluster::workers::is_refusal;
-use tribunal_histories::Value;
 use tribunal_record::course::MissedReads;
-use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
-use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
+use tribunal_runtime::adapter::{BoxFuture, Client, Invocation};
 
 use crate::recovery;
 
@@ -54,18 +39,6 @@ const BUILT_IN_READERS: usize = 12;
 /// healed and idle by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
-/// The number of refusals in a row after which a reader pauses. A node with a few shards seldom
-/// refuses that many keys in a row, but a standby does.
-const REFUSALS_UNTIL_PAUSE: usize = 8;
-
-/// The time above which a failure may be a timeout of the client. A node refuses far more quickly.
-const SLOW_FAILURE: Duration = Duration::from_millis(450);
-
-/// The number of extra timeouts that a hanging read gets. The recovery rule finds a lapse only
-/// after three failures since the last success of any reader, and each takes a whole timeout here.
-/// This leaves one to spare.
-const TIMEOUTS_MAX: u32 = 4;
-
 /// The progress of the reads at all nodes. Reads and nodes are identified by their positions.
 struct ReadBoard {
     /// The reads that no node has completed.
@@ -74,21 +47,6 @@ struct ReadBoard {
     refused: BTreeMap<usize, BTreeSet<usize>>,
     /// True if one node has completed all reads.
     has_node_served_all: bool,
-}
-
-impl ReadBoard {
-    /// Returns whether the system looks sharded: the nodes have served all reads between them, and
-    /// each node has refused some.
-    fn shows_shards(&self) -> bool {
-        self.unread.is_empty() && self.refused.values().all(|reads| !reads.is_empty())
-    }
-}
-
-/// The reason why a read has no response.
-enum Unanswered {
-    /// The read may belong to another shard, so the other reads come first.
-    Postponed,
-    Missed(MissedReads),
 }
 
 /// The responses of one node to all its readers.
@@ -200,14 +158,15 @@ pub async fn read_at_answering_nodes(
     Ok(())
 }
 
-/// Performs these reads once at every node that serves them. Returns whether all have responded.
+/// Performs these reads once at every node that serves them. Returns false if a node stayed silent,
+/// or if all nodes refused.
 pub async fn read_between_rounds(
     run: &Arc<RunState>,
     reads: &[Invocation],
 ) -> anyhow::Result<bool> {
     let mut nodes = Vec::from_iter(0..run.client_plans().len());
-    // Leave out nodes that have never responded outside a fault. The recovery rule expects no
-    // response from them either.
+    // Leave out nodes that have never responded while no fault was in place. The recovery rule,
+    // which demands that a healed node serves again, expects no response from them either.
     nodes.retain(|node_index| {
         run.recovery()
             .has_answered_probe(run.plans[*node_index].node)
@@ -302,277 +261,11 @@ fn merge_by_node(mut missed: Vec<MissedReads>) -> Vec<MissedReads> {
     missed
 }
 
-impl FinalReader {
-    async fn read_and_report(mut self, reads: VecDeque<(usize, Invocation)>) -> anyhow::Result<()> {
-        let result = self.read_all(reads).await;
-        let _ = self.results.send(result);
-        Ok(())
-    }
-
-    /// Performs this reader's share of the reads. Returns the reads that it had to give up, if any.
-    async fn read_all(
-        &mut self,
-        mut reads: VecDeque<(usize, Invocation)>,
-    ) -> anyhow::Result<Option<MissedReads>> {
-        let mut refusals = 0;
-        let mut untried = reads.len();
-        while let Some((position, read)) = reads.pop_front() {
-            match self.read_to_end(read.clone()).await? {
-                None => {
-                    refusals = 0;
-                    self.note_read(position);
-                }
-                Some(Unanswered::Missed(mut missed)) => {
-                    missed.reads += reads.len();
-                    return Ok(Some(missed));
-                }
-                Some(Unanswered::Postponed) => {
-                    refusals += 1;
-                    self.board
-                        .lock()
-                        .refused
-                        .entry(self.node_index)
-                        .or_default()
-                        .insert(position);
-                    reads.push_back((position, read));
-                }
-            }
-
-            untried = untried.saturating_sub(1);
-            let has_tried_all = untried == 0;
-            if self.may_stop_early(has_tried_all) {
-                return Ok(None);
-            }
-
-            // Back off from a node that keeps refusing, unless it only lacks those shards. If few
-            // reads are left, one refusal of each is enough.
-            let keeps_refusing = refusals >= reads.len().clamp(1, REFUSALS_UNTIL_PAUSE);
-            if keeps_refusing && !self.board.lock().shows_shards() {
-                refusals = 0;
-                sleep(REST_AFTER_FAILURE).await;
-            }
-        }
-
-        let mut answers = self.answers.lock();
-        answers.finished += 1;
-        if answers.finished == self.limits.readers {
-            self.board.lock().has_node_served_all = true;
-        }
-        Ok(None)
-    }
-
-    /// Returns whether this reader may drop its remaining reads, because other nodes have served
-    /// them.
-    fn may_stop_early(&self, has_tried_all: bool) -> bool {
-        // With shards, try every read once all the same, so that each replica of a shard is asked
-        // even if another was quicker.
-        if has_tried_all && self.board.lock().shows_shards() {
-            return true;
-        }
-        // Between rounds, a node may also leave reads to others. If it has not served a single
-        // read, it is probably a follower, and need not even try them all.
-        let has_tried_enough = has_tried_all || self.answers.lock().count == 0;
-        has_tried_enough && self.may_leave_reads_to_others() && self.board.lock().unread.is_empty()
-    }
-
-    fn note_read(&self, position: usize) {
-        let mut board = self.board.lock();
-        board.unread.remove(&position);
-        board
-            .refused
-            .entry(self.node_index)
-            .or_default()
-            .remove(&position);
-        if self.limits.is_final {
-            self.run.progress.advance();
-        }
-    }
-
-    /// Performs a read, and those that must follow it: a log or a queue is read in parts. Returns
-    /// `None` once it is complete.
-    async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<Unanswered>> {
-        // Set a deadline, because a faulty queue may never run empty. Double the limit, so that a
-        // node that responds late still has the usual time.
-        let deadline = Instant::now() + 2 * self.limits.silence + self.run.promised_settle;
-
-        while Instant::now() < deadline {
-            let answer = match self.await_answer(&read).await? {
-                Ok(answer) => answer,
-                Err(missed) => return Ok(Some(missed)),
-            };
-            match self.next_step(&read, &answer) {
-                ReadProgress::Complete => return Ok(None),
-                ReadProgress::Continue(next) => read = next,
-                ReadProgress::Behind => sleep(REST_AFTER_FAILURE).await,
-            }
-        }
-        Ok(Some(Unanswered::Missed(self.missed_read(&read))))
-    }
-
-    /// Decides what follows a response: nothing (`Complete`), a read of the next part (`Continue`),
-    /// or the same read again after a pause (`Behind`). A read is `Behind` only while there is time
-    /// to repeat it.
-    fn next_step(&self, read: &Invocation, answer: &Completion) -> ReadProgress {
-        let now = Instant::now();
-        let workload = self.run.workload();
-        if !workload.is_at_rest(answer) {
-            // A queue is drained by repeating the read until it is empty.
-            if workload.drains() {
-                return ReadProgress::Continue(read.clone());
-            }
-            if now < self.limits.rests_by {
-                return ReadProgress::Behind;
-            }
-        }
-
-        let Completion::Ok(value) = answer else {
-            return ReadProgress::Complete;
-        };
-        // Every acknowledged write should show in a final read. Tick off those in this response.
-        let mut unseen_writes = self.run.unread_writes();
-        if self.limits.is_final {
-            unseen_writes.remove_read(read, value);
-        }
-
-        match workload.read_progress(read, value) {
-            next @ ReadProgress::Continue(_) => next,
-            // The node has had its time to catch up, so leave the response to the checker.
-            _ if now >= self.limits.catches_up_by => ReadProgress::Complete,
-            // A key of this read has a write that no node has shown yet.
-            _ if unseen_writes.has_write_for(read) => ReadProgress::Behind,
-            progress => progress,
-        }
-    }
-
-    /// Repeats a read until it has a response. Gives up when the node has responded to none of its
-    /// readers for too long: a node that is busy with the other readers is not silent.
-    async fn await_answer(
-        &mut self,
-        read: &Invocation,
-    ) -> anyhow::Result<Result<Completion, Unanswered>> {
-        loop {
-            if self.results.is_closed() {
-                return Ok(Err(Unanswered::Missed(self.missed_read(read))));
-            }
-
-            let sent_at = Instant::now();
-            let completion = self.run.perform(self.process, &mut *self.client, read);
-            let completion = completion.await?;
-            let took = sent_at.elapsed();
-            self.waited += took;
-            // Count a failure in advance. `count_answer` resets the count after a response.
-            self.failures += 1;
-
-            let why = match &completion {
-                Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)
-                    if !self.run.entry.is_answer(&completion) =>
-                {
-                    why.clone()
-                }
-                _ => {
-                    self.count_answer();
-                    return Ok(Ok(completion));
-                }
-            };
-
-            let silent_since = self.answers.lock().last;
-            let refused = is_refusal(&self.run, &completion, took);
-            if self.has_asked_enough(silent_since.elapsed(), refused)
-                || refused && self.may_be_standby()
-            {
-                return Ok(Err(Unanswered::Missed(MissedReads {
-                    why: Some(why),
-                    refused,
-                    slow: self.waited > self.failures * SLOW_FAILURE,
-                    ..self.missed_read(read)
-                })));
-            }
-            // Try the other reads first if refusals are expected: the system declares standbys, the
-            // node may be a follower, or many requests were refused even before the first fault.
-            if refused
-                && (self.run.has_standbys
-                    || self.may_leave_reads_to_others()
-                    || self.run.meter().are_refusals_usual())
-            {
-                return Ok(Err(Unanswered::Postponed));
-            }
-
-            // After an unknown outcome, continue as a new process.
-            if let Completion::Info(_) = completion {
-                (self.process, self.client) = self.run.client(self.node_index);
-            } else {
-                sleep(REST_AFTER_FAILURE).await;
-            }
-        }
-    }
-
-    /// Returns whether a node has been silent for long enough to give up. If its reads hang, they
-    /// get `TIMEOUTS_MAX` further timeouts, so that the recovery rule can find a lapse first.
-    fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
-        let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
-        // The rule expects a response from a node that has responded before and does not refuse.
-        let must_respond =
-            !is_refused && rule.has_answered_probe(self.run.plans[self.node_index].node);
-        // Normally `limit` exceeds the rule's own limit. A run that has already failed passes a
-        // shorter one in order to end soon, and so does not wait for a lapse.
-        let waits_for_lapse = limit > rule.limit();
-        if must_respond && waits_for_lapse && rule.lapse().is_none() {
-            limit += TIMEOUTS_MAX * self.run.options.timeout;
-        }
-        silence >= limit
-    }
-
-    /// Returns whether this node may skip reads that another node has served: only between rounds,
-    /// and only if the nodes may have roles, such as follower, in which they refuse reads.
-    fn may_leave_reads_to_others(&self) -> bool {
-        !self.limits.is_final && self.run.recovery().has_roles()
-    }
-
-    /// Returns whether the node may refuse until the end, because another node serves in its place.
-    fn may_be_standby(&self) -> bool {
-        let is_declared = self.run.has_standbys && self.answers.lock().count == 0;
-        let followers = self.run.meter().last_responses.followers();
-        // True if every node but one is a follower, which rightly sends its clients to the leader.
-        let has_only_followers = followers.len() + 1 == self.run.client_plans().len();
-        (is_declared || has_only_followers) && self.board.lock().has_node_served_all
-    }
-
-    fn count_answer(&mut self) {
-        self.failures = 0;
-        self.waited = Duration::ZERO;
-
-        let mut answers = self.answers.lock();
-        answers.count += 1;
-        answers.last = Instant::now();
-    }
-
-    fn missed_read(&self, read: &Invocation) -> MissedReads {
-        let node = self.run.plans[self.node_index].node;
-        MissedReads {
-            node,
-            reads: 1,
-            first: describe_read(read),
-            why: None,
-            refused: false,
-            slow: false,
-            served: self.run.recovery().has_answered_probe(node),
-        }
-    }
-}
-
-fn describe_read(read: &Invocation) -> String {
-    let Invocation { f, key, value } = read;
-    match (key, value) {
-        (Value::Null, Value::Null) => format!("`{f}`"),
-        (Value::Null, value) => format!("`{f} {value}`"),
-        (key, Value::Null) => format!("`{f}` of key {key}"),
-        (key, value) => format!("`{f} {value}` of key {key}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use tribunal_histories::Value;
     use tribunal_report::phase::Phase;
+    use tribunal_runtime::adapter::Completion;
 
     use super::*;
     use crate::testing::{self, Responder};

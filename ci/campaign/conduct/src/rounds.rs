@@ -10,10 +10,9 @@
 //!
 //! If the system does not recover, no later fault may cure it: the load ends, and the phases after
 //! the heal collect the evidence. That is a *breakdown*, and its *symptom* says what did not work.
-//! One symptom is a *lapse* of the recovery rule, which demands that each kind of operation works
-//! again within a limit.
 //!
-//! Not every round needs all of this; `inspect` lists the exceptions.
+//! The module `inspection` has the phases after a round's heal, and lists the rounds that skip
+//! some.
 //!
 //! To *read back* is to read the keys that the round has written, regardless of `--rate`. The check
 //! is up to the `LiveCheck`, which cannot find everything before the run ends. An *eventual* read,
@@ -29,6 +28,8 @@
 //! | `unique-ids`, `echo` | everything | nothing more |
 //! | `suspects`, a user's checker | nothing | everything |
 
+mod history_check;
+mod inspection;
 mod read_back;
 #[cfg(test)]
 mod tests;
@@ -40,15 +41,12 @@ use tokio::time::{Instant, sleep};
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_cluster::run_state::RunState;
 use tribunal_plan::Plan;
-use tribunal_record::course::{Breakdown, Course, ReadBack, Symptom};
-use tribunal_record::live_check::{LiveCheck, RoundFinding, Severity};
-use tribunal_report::diagnosis::CATCH_UP_TIME;
+use tribunal_record::course::{Breakdown, Course, Symptom};
+use tribunal_record::live_check::LiveCheck;
 use tribunal_scripts::Script;
 use tribunal_scripts::player::MissedStep;
 
 use self::read_back::KeyReader;
-use crate::settling::{Settling, poll_interval};
-use crate::{convergence, recovery};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -136,10 +134,9 @@ pub struct RoundLoop<'a> {
     /// A description of the last round with faults, such as "the scenario crash". A breakdown is
     /// reported as coming after it.
     cause: Option<String>,
-    /// The time of the history at which the current wait or check of `inspect` began. A breakdown
-    /// is dated from it. `end_step` and `end_step_with` refer to these steps, not to those of a
-    /// script.
-    step_began: Duration,
+    /// The time of the history at which the current phase of `inspect` began. A breakdown is dated
+    /// from this time.
+    phase_began: Duration,
     /// Keeps the clients paused during a check. It stays set after a failed round, because their
     /// writes would cover the evidence.
     pause: Option<PauseGuard>,
@@ -148,11 +145,13 @@ pub struct RoundLoop<'a> {
 /// The reason why no round may follow.
 enum LoopEnd {
     Breakdown(Symptom),
+    /// The recovery rule has found a *lapse*: a kind of operation did not work again within its
+    /// limit. That is a breakdown too, but the rule has its symptom and its time.
+    Lapse,
     /// The check after a round has found a violation.
     Violation,
-    /// The run has failed in a way that is recorded elsewhere: the stage has seen a failure such as
-    /// a crashed node, or the recovery rule has found a lapse.
-    Decided,
+    /// The stage has seen a failure, such as a crashed node, and records it itself.
+    StageFailed,
     Error(anyhow::Error),
 }
 
@@ -195,7 +194,7 @@ impl<'a> RoundLoop<'a> {
             ends_at_violation: has_open_time || has_file_scripts,
             reader: KeyReader::new(plan, run),
             cause: None,
-            step_began: Duration::ZERO,
+            phase_began: Duration::ZERO,
             pause: None,
         }
     }
@@ -209,17 +208,18 @@ impl<'a> RoundLoop<'a> {
         let run = self.run;
         let ended = tokio::select! {
             ended = self.take_rounds(stage, supply) => ended,
-            () = await_true(|| has_lapse(run)) => Err(LoopEnd::Decided),
+            () = await_true(|| has_lapse(run)) => Err(LoopEnd::Lapse),
         };
 
         let after = self.cause.clone();
         match ended {
-            Ok(()) | Err(LoopEnd::Decided) => {
+            // The rule may have found a lapse even if something else has ended the loop first.
+            Ok(()) | Err(LoopEnd::Lapse | LoopEnd::StageFailed) => {
                 let lapse = run.recovery().take_lapse();
                 self.course.breakdown = lapse.map(|it| Breakdown::of_lapse(it, after));
             }
             Err(LoopEnd::Breakdown(symptom)) => {
-                let time = self.step_began..run.now();
+                let time = self.phase_began..run.now();
                 self.course.breakdown = Some(Breakdown {
                     after,
                     symptom,
@@ -246,7 +246,7 @@ impl<'a> RoundLoop<'a> {
             let is_last = !supply.has_more_faults(stage);
             tokio::select! {
                 biased;
-                () = await_true(|| stage.has_failed()) => return Err(LoopEnd::Decided),
+                () = await_true(|| stage.has_failed()) => return Err(LoopEnd::StageFailed),
                 inspected = self.inspect(stage, &round, is_last) => inspected?,
             }
         }
@@ -262,183 +262,16 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// Takes the steps after the heal: waits for the recovery, reads back, and checks. `is_last` is
-    /// true if no later round has a fault. Some rounds do less:
-    ///
-    /// - A round that no request may follow does nothing.
-    /// - A round without faults does not wait for the user's test or for background work, and does
-    ///   not compare replicas.
-    /// - A round that closes the load leaves its reads and its check to the end of the run.
-    async fn inspect(
-        &mut self,
-        stage: &impl RoundStage,
-        round: &Round,
-        is_last: bool,
-    ) -> Result<(), LoopEnd> {
-        // Send nothing after a script with `quiet = true`, or after the last fault on a job queue.
-        // A request could wake up a queue that has lost its last jobs.
-        let has_faults = round.script.has_faults();
-        let is_last_fault_on_queue = has_faults && is_last && self.run.entry.has_jobs();
-        if round.script.is_quiet || is_last_fault_on_queue {
-            return Ok(());
-        }
-
-        self.await_recovery(stage).await?;
-        if has_faults && !is_last {
-            self.end_step_with(stage.await_test().await)?;
-        }
-        if has_faults {
-            self.end_step_with(stage.await_background_work().await?)?;
-        }
-
-        // The load closes with the round that fills its remaining time, or with `minority-down`.
-        // The final reads and the check of the whole history come next, and cover everything.
-        let closes_load =
-            is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections);
-        if closes_load {
-            return Ok(());
-        }
-
-        // Pause the clients without waiting, and keep only the guard that ends the pause. Requests
-        // that are still open overlap the reads, which is harmless.
-        let (pause, _) = self.run.gate.close(Duration::ZERO).await;
-        self.pause = Some(pause);
-        // The meter would take the pause for an outage, so tell it at both ends.
-        self.run.meter().note_pause();
-        let read = self.read_back().await?;
-        // After the rest of the load, the check of the history is left to the end of the run.
-        if round.timing != Timing::RestOfLoad {
-            self.check_history().await?;
-        }
-        if has_faults {
-            self.end_step_with(stage.compare_replicas().await)?;
-            self.end_step_with(self.await_eventual_reads().await?)?;
-        }
-
-        // The report uses `read_backs` to narrow down the cause of a violation: if a key was read
-        // back right after some round, only later rounds can be to blame. But once there is a
-        // violation, a read-back may be wrong, and must not clear a round. Registers are the
-        // exception. Their counterexample has the first wrong read of its key, so the report knows
-        // that all earlier reads were right.
-        if self.course.violation_seen.is_none() || self.run.entry.is_register() {
-            self.course.read_backs.push(read);
-        }
-        self.course.last_recovery = self.run.now();
-        self.run.meter().note_pause();
-        self.pause = None;
-        Ok(())
-    }
-
-    async fn await_recovery(&mut self, stage: &impl RoundStage) -> Result<(), LoopEnd> {
-        self.step_began = self.run.now();
-        self.end_step_with(stage.await_ready_nodes().await)?;
-
-        self.run.recovery().note_all_healed();
-        recovery::await_service(self.run).await;
-        // This step has no symptom of its own, but the wait may have ended with a lapse.
-        self.end_step()
-    }
-
-    async fn read_back(&mut self) -> Result<ReadBack, LoopEnd> {
-        let read = if self.run.entry.is_converging() {
-            convergence::read_back(self.run, self.plan.recovery_limit()).await
-        } else {
-            self.reader.read_round().await?.ok_or(Symptom::UnreadKeys)
-        };
-        self.end_step_with(read.as_ref().err().cloned())?;
-        read.map_err(LoopEnd::Breakdown)
-    }
-
-    async fn check_history(&mut self) -> Result<(), LoopEnd> {
-        // The run already has its violation and continues anyway, so another check adds nothing.
-        if self.course.violation_seen.is_some() && !self.ends_at_violation {
-            return Ok(());
-        }
-
-        let finding = self.await_finding().await?;
-        if finding == RoundFinding::Nothing && !self.run.has_failed_test() {
-            return self.end_step();
-        }
-
-        self.course.violation_seen.get_or_insert(self.step_began);
-        if self.ends_at_violation && !self.should_go_on_after(finding).await? {
-            return Err(LoopEnd::Violation);
-        }
-        self.end_step()
-    }
-
-    /// Checks the round. If keys lack writes but may only be behind, reads them again, until a read
-    /// that comes after the time to settle still lacks the writes.
-    async fn await_finding(&mut self) -> Result<RoundFinding, LoopEnd> {
-        let limit = self.plan.load.settle;
-        let (began, mut last_read_after) = (Instant::now(), Duration::ZERO);
-        loop {
-            let keys = match self.live_check.check_round().await {
-                RoundFinding::Behind(keys) if last_read_after < limit => keys,
-                RoundFinding::Behind(_) => return Err(LoopEnd::Breakdown(Symptom::MissingWrites)),
-                finding => return Ok(finding),
-            };
-            sleep(poll_interval(last_read_after)).await;
-            last_read_after = began.elapsed();
-            self.reader.read_keys(&keys).await?;
-        }
-    }
-
-    /// Returns whether the rounds go on in spite of this violation. They do after mere stale reads
-    /// of registers, to look for something worse, such as a lost write. The scripts of a campaign
-    /// file end at any violation.
-    async fn should_go_on_after(&mut self, finding: RoundFinding) -> anyhow::Result<bool> {
-        let RoundFinding::WrongRegisters { keys, severity } = finding else {
-            return Ok(false);
-        };
-        if self.plan.faults.playlist.is_some() || self.run.has_failed_test() {
-            return Ok(false);
-        }
-        if severity == Severity::StaleReads {
-            return Ok(true);
-        }
-
-        // Only a later read distinguishes a register that has lost a write from one that is behind.
-        sleep(CATCH_UP_TIME).await;
-        self.reader.read_keys(&keys).await?;
-        // `Worse` is any violation that stale reads alone cannot explain, such as a lost write.
-        Ok(match self.live_check.check_round().await {
-            RoundFinding::WrongRegisters { severity, .. } => severity != Severity::Worse,
-            RoundFinding::Violation => false,
-            RoundFinding::Nothing | RoundFinding::Behind(_) => true,
-        })
-    }
-
-    async fn await_eventual_reads(&self) -> anyhow::Result<Option<Symptom>> {
-        // `silence` is the time for which a node may respond to no read. `is_well` says that the
-        // cluster is healed and serves.
-        let settling = Settling {
-            run: self.run,
-            live_check: self.live_check,
-            limit: self.plan.load.settle,
-            silence: recovery::request_limit(self.run),
-            is_well: true,
-        };
-        if settling.await_progress().await? {
-            return Ok(None);
-        }
-        Ok(Some(Symptom::StalledWork))
-    }
-
-    /// Ends a step that had no symptom. Fails if the recovery rule has found a lapse meanwhile.
-    fn end_step(&mut self) -> Result<(), LoopEnd> {
-        self.end_step_with(None)
-    }
-
-    /// Ends a step. Fails if the step had a symptom, or if the recovery rule has found a lapse.
-    fn end_step_with(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
+    /// Ends a phase of the inspection. Fails if the phase had a symptom, or if the recovery rule
+    /// has found a lapse meanwhile.
+    fn end_phase(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
         if has_lapse(self.run) {
-            return Err(LoopEnd::Decided);
+            return Err(LoopEnd::Lapse);
         }
         if let Some(symptom) = symptom {
             return Err(LoopEnd::Breakdown(symptom));
         }
-        self.step_began = self.run.now();
+        self.phase_began = self.run.now();
         Ok(())
     }
 }

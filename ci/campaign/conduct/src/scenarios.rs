@@ -6,9 +6,9 @@
 //!   (`tribunal_scripts::player`) interpret the steps, and the player calls back to inject faults
 //!   and to wait.
 //!
-//! For each round, the loop calls the methods of `RoundStage` at the end of this file. `play` waits
-//! for the round's start, sets it up (`begin_round`), takes its steps, and records them. The other
-//! methods then check that the system has recovered. `finish` hands the results to the run.
+//! For each round, the loop calls the methods of `RoundStage` at the end of this file. `play` sets
+//! the round up, takes its steps, and records them. The other methods then check that the system
+//! has recovered. `finish` hands the stage's findings to the run.
 //!
 //! | module of the supply | holds |
 //! |---|---|
@@ -22,6 +22,7 @@
 //!
 //! | module of the stage | holds |
 //! |---|---|
+//! | `round` | the start, the deadline and the record of one round |
 //! | `stage` | the calls of the player |
 //! | `operator`, `step_process`, `log_watch` | the steps that run a command, start a node, or wait for a log line |
 //! | `failover`, `failover_limits`, `leader_claims` | the wait until other nodes have taken over |
@@ -40,6 +41,7 @@ pub mod listed;
 mod log_watch;
 mod make_up;
 mod operator;
+mod round;
 mod stage;
 mod step_process;
 mod summary_line;
@@ -52,14 +54,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_cluster::readiness;
 use tribunal_nemesis::Healing;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_record::course::{Breakdown, Course, MinorityLoss, Symptom};
-use tribunal_scripts::player::{self, Miss, MissedStep};
+use tribunal_scripts::player::{Miss, MissedStep};
 use tribunal_scripts::scenarios::Layout;
 
 use self::failover::{MissedFailover, Takeover};
@@ -77,9 +79,6 @@ use crate::jobs::JobWatch;
 use crate::overtime::RunningLoad;
 use crate::rounds::{Round, RoundResult, RoundStage, Timing};
 
-/// The time that a node gets to begin work on a request of a test suite.
-const REQUEST_START_TIME: Duration = Duration::from_millis(25);
-
 /// Carries out scripts on the running cluster, and records their results. It outlives the future
 /// that drives it, which Ctrl-C or a violation may drop at any point.
 pub struct LiveStage<'a> {
@@ -89,13 +88,13 @@ pub struct LiveStage<'a> {
     journal: FaultJournal,
     /// Carries out the steps that are no faults: commands, and starts of nodes.
     operator: LiveOperator<'a>,
-    /// The time at which the current round is cut short.
+    /// The time at which the current round is cut short. `begin_round` sets it.
     deadline: Option<Instant>,
     /// True from the start of a round whose script has `fresh = true`, until all its steps have
     /// succeeded. Such a script runs on new nodes, and may change them in ways that no heal undoes.
     has_unfinished_fresh_round: bool,
-    /// Set if the cluster has been given up; see `must_abandon`. The guard keeps the clients
-    /// paused.
+    /// Set by `note_end_of_steps` if such a round has stopped halfway, and `must_abandon` holds.
+    /// The guard keeps the clients paused.
     abandonment: Option<PauseGuard>,
     /// The extra clients that race for new keys after a step `contention`.
     contention: Option<Contention>,
@@ -103,11 +102,11 @@ pub struct LiveStage<'a> {
     /// The progress line of the current scenario. It is printed when another scenario follows,
     /// because its last round has been checked by then.
     summary: Option<SummaryLine>,
-    /// The outcome of the check that the other nodes serve while a minority is down.
+    /// A finding of `await_survivors`: how the other nodes served while a minority was down.
     survivors: Option<MinorityLoss>,
-    /// The waits for a failover that have run out of time.
+    /// A finding of the module `failover`: the promised failovers that did not come in time.
     missed_failovers: Vec<MissedFailover>,
-    /// Set if a lagging replica has not gained on the others. The run then fails with this.
+    /// A finding of the module `catch_up`: a lagging replica has not gained on the others.
     straggler: Option<Breakdown>,
     /// The number of the next write that only serves to make the system large.
     next_ballast: u64,
@@ -117,6 +116,7 @@ pub struct LiveStage<'a> {
     round_began: Duration,
     /// The faults of the current round, by id.
     round_faults: BTreeMap<u64, HeldFault>,
+    /// The events of the current round. `begin_round` clears them, and `round_faults` too.
     seen: RoundSightings,
     /// The nodes that have claimed to lead.
     leaders: Mutex<LeaderClaims>,
@@ -173,6 +173,7 @@ impl<'a> LiveStage<'a> {
     /// Adds the stage's own observations to those of the run, and returns the journal and the
     /// tally.
     pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
+        // Ctrl-C or a violation may have dropped the round before `abandonment` could be set.
         course.is_abandoned = self.abandonment.is_some() || self.must_abandon();
         if course.is_abandoned {
             self.load.nemesis.keep_nodes_down();
@@ -218,122 +219,26 @@ impl<'a> LiveStage<'a> {
         has_unstarted_node || has_run_some_commands
     }
 
-    /// Returns the deadline for a round from a file. Such a round may outlast the time of its run,
-    /// but only by the recovery limit.
-    fn find_deadline(&self) -> Option<Instant> {
-        let plan = self.load.plan;
-        self.load
-            .began
-            .checked_add(plan.time.limit().checked_add(plan.recovery_limit())?)
-    }
-
-    /// Waits until the round may begin. Returns false if the round will meet no request.
-    async fn await_start(&mut self, round: &Round) -> bool {
-        match round.timing {
-            // With `AsWritten` and `RestOfLoad`, the round begins at once, and each fault waits for
-            // its own time in the schedule.
-            Timing::Now | Timing::AsWritten | Timing::RestOfLoad => {}
-            Timing::AfterCalm => {
-                // Let the clients work for a moment without faults.
-                let calm = self.draw_calm(&round.label, round.turn);
-                return self.await_traffic(calm).await;
-            }
-            Timing::AfterElections => self.await_leaders().await,
-            Timing::At(due) => {
-                // Without a workload, only the user's tests send requests, and only now and then.
-                // So a fault that the run has generated (`is_drawn`) first waits for such a
-                // request.
-                if self.load.plan.faults.is_drawn() && !self.layout.has_workload {
-                    self.await_traffic(REQUEST_START_TIME).await;
-                }
-                sleep_until(due).await;
-            }
+    /// Returns whether all nodes are known to be ready after the current round. Another probe is
+    /// best avoided, because it could pass for a request of the user's tests.
+    fn are_nodes_known_ready(&self) -> bool {
+        // A command or a `start` step may have stopped a node without any fault.
+        if self.seen.has_intervention {
+            return false;
         }
-        true
-    }
-
-    fn begin_round(&mut self, round: &Round) -> anyhow::Result<()> {
-        self.round_faults.clear();
-        self.seen = RoundSightings::default();
-        self.leaders.lock().begin_round();
-        // Faults at their written times count from the start of the load, and not of their round.
-        if !matches!(round.timing, Timing::AsWritten | Timing::RestOfLoad) {
-            self.round_began = self.journal.now();
+        let had_no_faults = self.round_faults.is_empty();
+        let has_healed_everything = self.healing.is_some();
+        if had_no_faults || has_healed_everything {
+            return true;
         }
 
-        // `index` is the script's position in the campaign file, if it comes from there. A soak
-        // also writes such files, for the runs that it *steers* towards a trigger point. Those
-        // scripts are not the user's.
-        let (script, mut index) = (&round.script, round.index);
-        let is_users_script = index.is_some() && !self.load.plan.series.is_steered();
-        self.deadline = if is_users_script {
-            self.find_deadline()
-        } else {
-            round.deadline
-        };
-        self.has_unfinished_fresh_round = script.is_fresh;
-        // Elections end differently in a replay, so the nemesis may swap a node that a seed chose
-        // for the node that has its role. A node that a person chose is never swapped.
-        let has_handpicked_nodes = is_users_script && !script.has_drawn_nodes;
-        self.load.nemesis.set_exact_targets(has_handpicked_nodes);
-
-        // A generated script gets its index when it is added to the campaign file.
-        if index.is_none() && script.has_faults() {
-            index = self.journal.save_script(script, self.load.folder)?;
-        }
-        if let Some(index) = index {
-            self.summary
-                .get_or_insert_with(|| SummaryLine::new(&script.name));
-            let number = self.journal.begin_round(script, index);
-            self.load
-                .run()
-                .progress
-                .set_scenario(&format!("{} #{number}", script.name));
-        }
-        Ok(())
-    }
-
-    /// Adds the current round to the summary line and the journal. Does nothing between rounds.
-    /// `is_missed` is true if a step did not do what it says, as when a wait ran out of time.
-    fn record_round(&mut self, is_missed: bool) {
-        let commands = self.operator.end_round();
-        if let Some(summary) = &mut self.summary
-            && self.journal.is_in_round()
-        {
-            let faults = self
-                .round_faults
-                .keys()
-                .filter_map(|id| self.load.nemesis.report(*id));
-            summary.add_round(faults, commands.len(), is_missed);
-        }
-        self.journal.add_commands(commands);
-    }
-
-    fn print_summary(&mut self) {
-        if let Some(summary) = self.summary.take() {
-            self.load
-                .run()
-                .progress
-                .print_line(&summary.show(summary.began.elapsed()));
-        }
-    }
-
-    /// Lets the player take the steps of the round's script.
-    async fn take_steps(&mut self, round: &Round) -> RoundResult {
-        let (load, order) = (self.load, self.node_order(&round.label, round.turn));
-        let playing = Box::pin(player::play(&round.script, &order, self));
-        if round.timing != Timing::RestOfLoad {
-            return playing.await;
-        }
-
-        // This round lasts until the load ends, whatever its steps return. The verdict reports the
-        // faults that had no effect.
-        tokio::select! {
-            biased;
-            _ = playing => load.await_end().await,
-            () = load.await_end() => {}
-        }
-        Ok(())
+        // The heal of each fault has probed the nodes that it hit, but none of another service.
+        // Rely on those probes only if the user's tests are the only clients.
+        let mut faults = self
+            .round_faults
+            .keys()
+            .filter_map(|id| self.load.nemesis.report(*id));
+        !self.layout.has_workload && !self.layout.is_composed() && faults.all(|it| it.healed)
     }
 }
 
@@ -396,20 +301,7 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn await_ready_nodes(&self) -> Option<Symptom> {
-        // Avoid a needless probe, because it could pass for a request of the user's tests. The heal
-        // of each fault has probed its nodes. That is enough if those tests are the only clients,
-        // and the system has a single service.
-        let mut faults = self
-            .round_faults
-            .keys()
-            .filter_map(|id| self.load.nemesis.report(*id));
-        let have_heals_probed =
-            !self.layout.has_workload && !self.layout.is_composed() && faults.all(|it| it.healed);
-        let had_no_faults = self.round_faults.is_empty();
-        let has_healed_everything = self.healing.is_some();
-        let are_known_ready = had_no_faults || has_healed_everything || have_heals_probed;
-        // A command or a `start` step may have stopped a node without any fault.
-        if are_known_ready && !self.seen.has_intervention {
+        if self.are_nodes_known_ready() {
             return None;
         }
 

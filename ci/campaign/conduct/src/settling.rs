@@ -61,13 +61,46 @@ pub struct Settling<'a> {
     pub is_well: bool,
 }
 
+/// The time by which the backlog must shrink again.
+struct Deadline {
+    at: Instant,
+    limit: Duration,
+}
+
+impl Deadline {
+    fn new(start: Instant, limit: Duration) -> Deadline {
+        Deadline {
+            at: start + limit,
+            limit,
+        }
+    }
+
+    /// Brings a look forward to the deadline, if that is still to come.
+    fn cap(&self, next_look: Instant) -> Instant {
+        if Instant::now() < self.at {
+            return next_look.min(self.at);
+        }
+        next_look
+    }
+
+    /// Returns whether the deadline has passed, and `extra` grants no further look. An overloaded
+    /// host may have taken time from the wait, and `extra` then grants looks one at a time.
+    fn is_time_up(&self, extra: &mut ExtraTime<'_>) -> bool {
+        Instant::now() >= self.at && !extra.extends(self.at - self.limit..self.at)
+    }
+}
+
 /// Returns the pause before repeating reads that have been wrong for `waited`.
 pub fn poll_interval(waited: Duration) -> Duration {
     (waited / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
 }
 
 impl Settling<'_> {
-    /// Repeats the reads at the end of a run, until they are right or the time is up.
+    /// Repeats the reads at the end of a run, until they are right or the time is up. The caller
+    /// has already sent the final reads once, and this sends the eventual reads for the first time.
+    ///
+    /// `Stalled` is no verdict. It only says that the time ran out, and the check of the whole
+    /// history may still find the last look right.
     ///
     /// `missed` lists the nodes that have failed to answer reads. They are not asked again, and a
     /// node that fails here is added. `extra` extends the wait if the host is overloaded.
@@ -85,22 +118,16 @@ impl Settling<'_> {
         reads.extend(run.workload().final_reads());
 
         let began = Instant::now();
-        let mut deadline = began + self.limit;
+        let mut deadline = Deadline::new(began, self.limit);
         // `None` checks all keys. Later looks check only those of the backlog.
         let mut backlog = self.live_check.find_backlog(None).await?;
         while !backlog.keys.is_empty() {
-            let mut next_look = Instant::now() + poll_interval(began.elapsed());
-            if Instant::now() < deadline {
-                next_look = next_look.min(deadline);
-            }
-            sleep_until(next_look).await;
+            sleep_until(deadline.cap(Instant::now() + poll_interval(began.elapsed()))).await;
             reads.retain(|read| backlog.keys.contains(&read.key));
 
             // The last look must begin after the deadline, so that the nodes get all their time,
-            // however long the checker takes. If an overloaded host has taken time from the wait,
-            // `extra` postpones the last look. The deadline does not move, so each pass asks
-            // `extra` again.
-            if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
+            // however long the checker takes.
+            if deadline.is_time_up(extra) {
                 // From here on, eventual reads are marked as final.
                 run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
@@ -111,9 +138,9 @@ impl Settling<'_> {
             read_at_answering_nodes(run, &reads, silence, missed).await?;
             let took = asked.elapsed();
             let has_shrunk = self.update(&mut backlog).await?;
-            // An overloaded host explains slow nodes, but not a system that responds and stands
-            // still. So `extra` needs to know which it is. A node that refuses its reads, as a
-            // standby does, has responded. A silent node may only lack time.
+            // `extra` ends its extension once the system has stood still for a while, because an
+            // overloaded host explains only slow nodes. A silent node may be slow, but a node that
+            // refuses its reads, as a standby does, has responded.
             let has_no_silent_node = missed.iter().all(|it| it.refused);
             let stands_still = !has_shrunk && has_no_silent_node;
             extra.note_look(took, stands_still);
@@ -125,7 +152,7 @@ impl Settling<'_> {
                         time: began.elapsed(),
                     });
                 }
-                deadline = Instant::now() + self.limit;
+                deadline = Deadline::new(Instant::now(), self.limit);
             }
         }
         Ok(Settlement::Right)
@@ -142,6 +169,8 @@ impl Settling<'_> {
         let _pause = run.gate.close(run.options.timeout).await;
         let mut reads = run.workload().eventual_reads();
         // Begin with the keys that clients have changed since their reads were last right.
+        // `responses` counts the different responses so far. So the first look seems to show
+        // progress, but comes before `PROGRESS_AFTER`.
         let mut backlog = Backlog {
             keys: std::mem::take(&mut *run.unsettled_keys()),
             responses: 0,

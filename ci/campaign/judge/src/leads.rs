@@ -5,7 +5,7 @@
 //!
 //! 1. Find the violation's `Trail`: the period and the operations around it. For a violation in the
 //!    history, the *diagnosis* of its counterexample has one. For any other, such as a crash, it is
-//!    made from the run's record.
+//!    made from the run's record, by the module `trails`.
 //! 2. Narrow the trail to the rounds since the system was last known to be right.
 //! 3. Rank the faults by how well they fit the trail, and search the nodes' logs around it. Both go
 //!    into the `circumstances` of the checker's result.
@@ -19,36 +19,29 @@
 //! | a wrong *eventual* read, which must be right only once background work is done | the nodes that have stopped talking to a service, or else the services that work in the background |
 //! | a test that never passed again after a fault | the nodes that have stopped talking to a service |
 
-use std::ops::Range;
-use std::time::Duration;
+mod trails;
 
 use tribunal_histories::Value;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
-use tribunal_record::course::Course;
-use tribunal_record::executions::{Execution, TestEnd};
-use tribunal_record::uptime::length;
 use tribunal_report::circumstances::{ChangedKey, Circumstances, NearbyFault};
-use tribunal_report::failure::FailureKind;
 use tribunal_report::node_logs::LogTime;
 use tribunal_report::rare_lines::LogSearch;
-use tribunal_report::run::{Check, LIVENESS, RunReport, TESTS};
+use tribunal_report::run::RunReport;
 use tribunal_report::stack::{EdgeReport, ServiceReport};
 use tribunal_report::trail::{RankedFault, Span, TimedFault, Trail};
 use tribunal_report::witness::WitnessFields;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::key_of_step;
 
+use self::trails::{find_outage, first_test_without_recovery, trail_in_record};
 use super::edges::NodeEdges;
 use super::history::Refutation;
-use super::{outages, suspects};
+use super::suspects;
 
 /// The precision of a log line's time, which comes from the next poll of its file or from a coarse
 /// kernel clock.
 const LOG_PRECISION_MS: LogTime = 25;
-
-/// The time after its last data within which a program notices a broken connection, and logs that.
-const SILENCE_AFTERMATH: Duration = Duration::from_secs(1);
 
 /// Adds the leads to a report. `refutation` is the counterexample, if the history has one. `edges`
 /// are the connections between services.
@@ -77,15 +70,15 @@ pub fn add_to(
         };
 
         // The faults are recorded twice, in the history and in the report. The diagnosis of a
-        // counterexample has used those of the history, to name one in its headline. Use the same
-        // record then, so that the leads agree with that headline.
+        // counterexample has used the history's record to name a fault in its headline. So if the
+        // run has a counterexample, for whichever check, use that record here too.
         let all_faults = match refutation {
             Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
             None => TimedFault::all_of_run(&report.faults),
         };
 
-        // The check after each round reads keys back. The last one that read the wrong keys shows
-        // when they were still right.
+        // The check after each round reads keys back. The last round that read the keys which are
+        // now wrong shows when they were still right.
         let keys = refutation_of_check.and_then(wrong_keys);
         suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all_faults);
 
@@ -156,33 +149,6 @@ fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder)
     }
 }
 
-/// Returns the time of the first outage that may have decided the verdict.
-fn find_outage(course: &Course) -> Option<Range<Duration>> {
-    // The system did not work again after a round.
-    if let Some(breakdown) = &course.breakdown {
-        return Some(breakdown.time.clone());
-    }
-    // The system was down for much of the load, and no fault explains that.
-    if let Some(uptime) = &course.uptime
-        && outages::unexplained_failure(uptime).is_some()
-    {
-        return uptime
-            .unexplained
-            .iter()
-            .max_by_key(|it| length(it))
-            .cloned();
-    }
-    // The remaining nodes did not serve while a minority was down.
-    if let Some(survivors) = &course.survivors
-        && !survivors.missing.is_empty()
-    {
-        return Some(survivors.waited());
-    }
-    // The system did not serve after the last heal.
-    let healed = Duration::from_nanos(course.healing.healed_ns);
-    Some(healed..healed + course.stuck.as_ref()?.time)
-}
-
 /// Returns a sentence, with a leading space, that names the nodes that have stopped talking to a
 /// service.
 fn silence_hint(edges: &NodeEdges) -> Option<String> {
@@ -210,73 +176,6 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
             all.join(", ")
         )),
     }
-}
-
-/// Some test commands may fail under a fault, and only have to pass again after the heal. If this
-/// check's violation is that they never did, returns the first execution after their last pass. The
-/// cause lies there, and not in the time that the run has since waited for a recovery.
-fn first_test_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
-    let tests = record.tests.as_ref()?;
-    if check.checker != TESTS || !tests.plan.shows_recovery_only {
-        return None;
-    }
-    let newest_first = tests.executions.iter().rev();
-    newest_first
-        .take_while(|it| it.end != TestEnd::Passed)
-        .last()
-}
-
-/// Returns the trail of a violation that is not in the history. `None` if it has no time, as when
-/// the user's own checker has found it.
-fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
-    if let Some(first) = first_test_without_recovery(check, record) {
-        return Some(Trail::before(first.began..first.ended));
-    }
-
-    let origin = record.timeline.origin;
-    let witness = WitnessFields::of(check.witness.as_ref()?);
-    if let Some(at_ms) = witness.at_ms {
-        let [from, until] = [witness.began_ms.unwrap_or(at_ms), at_ms].map(Duration::from_millis);
-        return Some(Trail::before(from..until));
-    }
-
-    match check.checker {
-        "crash" => {
-            let mut exits = record.course.exits.iter();
-            let exit = exits.find(|event| !event.exit.from_outside())?;
-            let at = exit.at.saturating_duration_since(origin);
-            Some(Trail::before(at..at))
-        }
-        LIVENESS => {
-            // The violation may name connections that have fallen silent. Look at the start of the
-            // silence, because the fault that broke them came then, and not at the final heal.
-            if let Some(at) = first_silence(check, edges) {
-                return Some(Trail::before(at..at + SILENCE_AFTERMATH));
-            }
-
-            // The run has waited in vain for the system, with a minority down or after a round. The
-            // cause came before that wait, so the trail must reach back to its start.
-            if check.kind == Some(FailureKind::MinorityOutage) {
-                return Some(Trail::before(record.course.survivors.as_ref()?.waited()));
-            }
-            if let Some(breakdown) = &record.course.breakdown {
-                return Some(Trail::before(breakdown.time.start..breakdown.time.start));
-            }
-
-            // Otherwise, the system did not recover after the last heal.
-            let healed = Duration::from_nanos(record.course.healing.healed_ns);
-            let (_, last_phase) = record.timeline.phases().last()?;
-            let ended = last_phase.start.saturating_duration_since(origin);
-            Some(Trail::before(healed..ended))
-        }
-        _ => None,
-    }
-}
-
-/// Returns the time at which the first of the edges that a violation names fell silent.
-fn first_silence(check: &Check, edges: &NodeEdges) -> Option<Duration> {
-    let names = check.witness.as_ref()?.get("edges")?.as_array()?;
-    edges.first_silence(&Vec::from_iter(names.iter().filter_map(|it| it.as_str())))
 }
 
 /// Searches the logs around a trail, and combines the lines found with the ranked faults.

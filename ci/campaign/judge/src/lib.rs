@@ -4,6 +4,11 @@
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! The checkers report their observations, and the table in `rules` turns those into verdicts.
+//!
+//! A verdict rests on what the run observed, or on what the user declared. The names of services
+//! and tests, and the words of errors and logs, may only choose a hint. The two exceptions are a
+//! runtime's exact report of a crash, and `timed out` from a driver that has waited.
+//! `tests/wording.rs` changes the words, and expects the same verdicts.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 // Windows has no node processes, so code for them is unused there.

@@ -4,14 +4,9 @@
 //! raise `limits.recovery`". A *key* is the place of that limit in the manifest or the campaign
 //! file.
 //!
-//! `find_key` chooses the key by the kind of a failure, and never by its text.
-//!
-//! # A rule for this whole crate
-//!
-//! A verdict rests on what the run observed, or on what the user declared. The names of services
-//! and tests, and the words of errors and logs, may only choose a hint. The two exceptions are a
-//! runtime's exact report of a crash, and `timed out` from a driver that has waited.
-//! `tests/wording.rs` changes the words, and expects the same verdicts.
+//! `deadline` is the general limit of a run's waits, and the only key that a built-in system has. A
+//! manifest's `limits.recovery` raises only the waits for service, and its `limits.settle` only the
+//! waits for data that lags.
 
 use std::collections::BTreeSet;
 
@@ -75,44 +70,21 @@ fn advice_for_violation(check: &Check, plan: &Plan, course: &Course) -> Option<S
 /// Returns the key that raises the limit behind a check. `None` if more time would change nothing,
 /// or if no key raises that limit.
 fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str> {
-    use FailureKind::*;
+    // The system would not recover by itself, however long it had.
+    if matches!(
+        check.kind,
+        Some(FailureKind::NeedsOperator | FailureKind::NotHealed)
+    ) {
+        return None;
+    }
 
-    // The kind of the failure decides first, and then the phase in which the run `waited` in vain.
-    let key = match (&check.kind, &check.waited) {
-        // The system would not recover by itself, however long it had.
-        (Some(NeedsOperator | NotHealed), _) => return None,
-        // A restarted node never got ready.
-        (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
-        // The system, or a part of it, did not work again in time. With `OwnLoad` and
-        // `SuiteLeftover`, its own clients or tests may be the cause.
-        (
-            Some(
-                NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
-                | OwnLoad | LateRecovery | ReplicaBehind | OperationStopped(_) | SuiteLeftover,
-            ),
-            _,
-        ) => "`limits.recovery`",
-        (Some(UnreadWrites), _) | (_, Waited::During(Phase::Agreement)) => {
-            // Both wait for reads to catch up. A campaign's deadline does not change these waits,
-            // so only a manifest can raise them.
+    let key = match key_by_kind(check, course) {
+        Some(key) => key,
+        // `deadline` does not change this wait, so only a system with a manifest gets advice.
+        None if has_awaited_updates(check) => {
             return plan.system.info.manifest().and(Some("`limits.settle`"));
         }
-        // No wait ran out, so no limit is to blame.
-        (_, Waited::Never) => return None,
-
-        // From here on, some wait ran out.
-        (Some(TestFailed(_)), _) => "`timeout` under [test]",
-        // Reads that may lag were still wrong when their time was up.
-        (_, Waited::During(Phase::FinalReads)) if course.settlement == Settlement::Stalled => {
-            "`limits.settle`"
-        }
-        // The states that the replicas printed still differed.
-        _ if check.checker == DIGEST && matches!(course.digests, Digests::StatesDiffer(_)) => {
-            "`limits.settle`"
-        }
-        (_, Waited::During(Phase::Recovery | Phase::Digests)) => DEADLINE,
-        // Any other limit is the system's own promise, as that of a failure detector is.
-        _ => return None,
+        None => key_by_wait(check, course)?,
     };
     // A built-in system has no manifest in which to raise a limit.
     Some(if plan.system.info.is_built_in() {
@@ -120,4 +92,51 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
     } else {
         key
     })
+}
+
+/// Returns the key for the kinds of failure in which the system did not work again in time.
+fn key_by_kind(check: &Check, course: &Course) -> Option<&'static str> {
+    use FailureKind::*;
+
+    match check.kind.as_ref()? {
+        // A restarted node never got ready.
+        NoRecovery if !course.hung_nodes.is_empty() => Some("`limits.restart`"),
+        // With `OwnLoad` and `SuiteLeftover`, the system's own clients or tests may be the cause.
+        NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
+        | OwnLoad | LateRecovery | ReplicaBehind | OperationStopped(_) | SuiteLeftover => {
+            Some("`limits.recovery`")
+        }
+        _ => None,
+    }
+}
+
+/// Returns whether the run has waited in vain for acknowledged updates to show: in any final read,
+/// or at all replicas of a CRDT.
+fn has_awaited_updates(check: &Check) -> bool {
+    matches!(check.kind, Some(FailureKind::UnreadWrites))
+        || matches!(check.waited, Waited::During(Phase::Agreement))
+}
+
+/// Returns the key for the wait that ran out before any other kind of failure.
+fn key_by_wait(check: &Check, course: &Course) -> Option<&'static str> {
+    match &check.waited {
+        // No wait ran out, so no limit is to blame.
+        Waited::Never => None,
+        _ if matches!(check.kind, Some(FailureKind::TestFailed(_))) => {
+            Some("`timeout` under [test]")
+        }
+        // Reads that may lag were still wrong when their time was up.
+        Waited::During(Phase::FinalReads) if course.settlement == Settlement::Stalled => {
+            Some("`limits.settle`")
+        }
+        // The states that the manifest's `digest` command printed for the replicas still differed.
+        _ if check.checker == DIGEST && matches!(course.digests, Digests::StatesDiffer(_)) => {
+            Some("`limits.settle`")
+        }
+        // The other waits of these phases are for transactions in doubt, for the hashes that
+        // replicas report, and for a protocol's own properties. `deadline` raises them all.
+        Waited::During(Phase::Recovery | Phase::Digests) => Some(DEADLINE),
+        // Any other limit is the system's own promise, as that of a failure detector is.
+        _ => None,
+    }
 }

@@ -4,19 +4,10 @@
 //! liveness  valid  served 8.0 ms after the heal
 //! ```
 //!
-//! If the system did not serve when it had to, that is an *outage*. The run's `course`, its record
-//! of what happened, shows an outage in one of three ways:
-//!
-//! - `survivors`: the remaining nodes did not serve while a minority was down.
-//! - `stuck`: the cluster did not serve after the last heal.
-//! - `lapse()`: a kind of operation failed for longer than the limit of
-//!   [the recovery rule](tribunal_record::recovery), although no fault was in place. A lapse is one
-//!   kind of `breakdown`, which is any malfunction that ends the load early. The other kinds, such
-//!   as a follower that stays behind, are reported elsewhere.
-//!
-//! `check` describes the outage as a violation. [The rules](crate::rules) then decide whether
-//! something excuses it, such as an overloaded host. For that, `Outage::of` classifies it, and the
-//! violation states the time in which the run `Waited` in vain.
+//! If the system did not serve when it had to, that is an *outage*. `check` describes the outage as
+//! a violation. [The rules](crate::rules) then decide whether something excuses it, such as an
+//! overloaded host. For that, `Outage::of` classifies it, and the violation states the time in
+//! which the run `Waited` in vain.
 //!
 //! A `Check` has the text of the line (`about`), and a sentence for the verdict (`says`). A
 //! violation also has details, in JSON (`witness`) and for the terminal (`shown`). The file ends
@@ -41,8 +32,36 @@ use tribunal_terminal::units::HumanTime;
 use super::control;
 use super::edges::NodeEdges;
 
+/// The part of the run's record, its `course`, that shows an outage.
+enum OutageRecord {
+    /// The remaining nodes, the `survivors`, did not serve while a minority was down.
+    Survivors,
+    /// The cluster did not serve after the last heal.
+    Stuck,
+    /// A kind of operation failed for longer than the recovery limit, although no fault was in
+    /// place.
+    Lapse,
+}
+
+impl OutageRecord {
+    fn of(course: &Course) -> Option<OutageRecord> {
+        // `missing` lists what did not work at the remaining nodes while a minority was down.
+        if course
+            .survivors
+            .as_ref()
+            .is_some_and(|it| !it.missing.is_empty())
+        {
+            return Some(OutageRecord::Survivors);
+        }
+        if course.stuck.is_some() {
+            return Some(OutageRecord::Stuck);
+        }
+        course.lapse().map(|_| OutageRecord::Lapse)
+    }
+}
+
 /// The way in which a system has not served. A run reports only one. Each variant has its own entry
-/// in the table of `crate::rules`. `check` itself matches only on `WithoutMinority`.
+/// in the table of `crate::rules`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
     /// The remaining nodes did not serve while a minority was down.
@@ -64,24 +83,16 @@ pub enum Outage {
 
 impl Outage {
     pub fn of(plan: &Plan, course: &Course) -> Option<Outage> {
-        // `missing` lists what did not work at the remaining nodes while a minority was down.
-        if course
-            .survivors
-            .as_ref()
-            .is_some_and(|it| !it.missing.is_empty())
-        {
-            return Some(Outage::WithoutMinority);
+        match OutageRecord::of(course)? {
+            OutageRecord::Survivors => Some(Outage::WithoutMinority),
+            OutageRecord::Stuck if hangs_in_recovery(course) => Some(Outage::HungNode),
+            OutageRecord::Stuck if course.has_unready_node => Some(Outage::UnreadyNode),
+            OutageRecord::Stuck => Some(Outage::Total),
+            OutageRecord::Lapse => Outage::of_lapse(plan, course),
         }
-        if course.stuck.is_some() {
-            return Some(if hangs_in_recovery(course) {
-                Outage::HungNode
-            } else if course.has_unready_node {
-                Outage::UnreadyNode
-            } else {
-                Outage::Total
-            });
-        }
+    }
 
+    fn of_lapse(plan: &Plan, course: &Course) -> Option<Outage> {
         let (lapse, workload) = (course.lapse()?, plan.load.workload);
         // An operation is known to work if it nearly always did before the faults. That does not
         // hold for a user's own operations or specification. The run does not know their meaning,
@@ -100,11 +111,10 @@ impl Outage {
 pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
     // The edges are the connections between services, which may explain an outage.
     let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
-    let mut check = match Outage::of(plan, course) {
-        Some(Outage::WithoutMinority) => minority_violation(course.survivors.as_ref()?),
-        Some(_) if course.stuck.is_none() => lapse_violation(course, &plan.system, &edges)?,
-        // The cluster is stuck, or there was no outage.
-        _ => check_recovery(course, &plan.system, &edges)?,
+    let mut check = match OutageRecord::of(course) {
+        Some(OutageRecord::Survivors) => minority_violation(course.survivors.as_ref()?),
+        Some(OutageRecord::Lapse) => lapse_violation(course, &plan.system, &edges)?,
+        Some(OutageRecord::Stuck) | None => check_recovery(course, &plan.system, &edges)?,
     };
     if let Some(says) = &mut check.says {
         // Add the result of the control: the same load on a fresh system without faults.
@@ -128,42 +138,21 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         let served = if has_instances { "responded" } else { "served" };
         let mut about = format!("{served} {} {since}", HumanTime(recovered));
         if let Some(alone) = course.survivors.as_ref().filter(|it| it.missing.is_empty()) {
+            // For example, "2 of 3 nodes served 8.0 ms after n1 was killed".
             let served = format!(" served {}", HumanTime(alone.time));
             about += &format!("; {}", alone.describe(&served));
         }
         return Some(Check::valid(LIVENESS, about));
     }
 
-    let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
-    // `who` and `about` name the culprit as closely as the evidence allows. Each of these cases
-    // overrides the ones before: the cluster, some services, some nodes with clients, hung nodes.
-    let mut about = format!("served nothing for {} {since}", HumanTime(*time));
+    let stuck = course.stuck.as_ref()?;
+    let NoRecovery { why, nodes, .. } = stuck;
+    let services = service_names(system, nodes);
+    let (who, about) = describe_culprit(course, system, stuck, services.as_deref(), since);
     let mut witness = json!({ "why": why });
-    let mut who = "The cluster".to_owned();
-    if let Some(services) = service_names(system, nodes) {
-        who = services.join(" and ");
-        // The nodes with clients have the lowest numbers, so these nodes have none.
-        if nodes.iter().all(|node| *node > system.client_nodes()) {
-            about = format!("did not recover in {} {since}", HumanTime(*time));
-        }
+    if let Some(services) = services {
         witness["services"] = json!(services);
         witness["edges"] = json!(edges.suspects(nodes));
-    }
-
-    // If only some nodes with clients failed, name them. The others may well have served.
-    let is_any_client_node_spared = (1..=system.client_nodes()).any(|node| !nodes.contains(&node));
-    let has_any_client_node_failed = nodes.iter().any(|node| *node <= system.client_nodes());
-    if is_any_client_node_spared && has_any_client_node_failed {
-        who = joined(nodes.iter().map(|node| node_name(*node)), " and ");
-        about = format!("did not get ready in {} {since}", HumanTime(*time));
-    }
-
-    if hangs_in_recovery(course) {
-        who = joined(
-            course.hung_nodes.iter().map(|node| node_name(*node)),
-            " and ",
-        );
-        about = format!("did not get ready in {} after a restart", HumanTime(*time));
     }
 
     let mut says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
@@ -178,6 +167,36 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     let waited = Waited::During(Phase::Recovery);
     let shown = why.clone();
     Some(Check::invalid(LIVENESS, about, witness, shown, waited).saying(says))
+}
+
+/// Returns the subject and the predicate of the sentence about a cluster that is stuck. The subject
+/// names the culprit as closely as the evidence allows. `services` are those of the failing nodes.
+fn describe_culprit(
+    course: &Course,
+    system: &SystemPlan,
+    stuck: &NoRecovery,
+    services: Option<&[String]>,
+    since: &str,
+) -> (String, String) {
+    let (time, nodes) = (HumanTime(stuck.time), &stuck.nodes);
+    let names = |nodes: &[Node]| joined(nodes.iter().map(|node| node_name(*node)), " and ");
+    if hangs_in_recovery(course) {
+        let about = format!("did not get ready in {time} after a restart");
+        return (names(&course.hung_nodes), about);
+    }
+
+    // If only some nodes with clients failed, name them. The others may well have served.
+    let is_any_client_node_spared = (1..=system.client_nodes()).any(|node| !nodes.contains(&node));
+    let has_any_client_node_failed = nodes.iter().any(|node| *node <= system.client_nodes());
+    if is_any_client_node_spared && has_any_client_node_failed {
+        return (names(nodes), format!("did not get ready in {time} {since}"));
+    }
+
+    let who = services.map_or_else(|| "The cluster".to_owned(), |it| it.join(" and "));
+    if services.is_some() && !has_any_client_node_failed {
+        return (who, format!("did not recover in {time} {since}"));
+    }
+    (who, format!("served nothing for {time} {since}"))
 }
 
 /// Returns the services of these nodes, if the system has named services.
@@ -201,6 +220,7 @@ fn hangs_in_recovery(course: &Course) -> bool {
 
 /// Builds the violation for nodes that did not serve while a minority was down.
 fn minority_violation(survivors: &MinorityLoss) -> Check {
+    // `describe` inserts its argument after "nodes" in "2 of 3 nodes after n1 was killed".
     let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
@@ -208,7 +228,8 @@ fn minority_violation(survivors: &MinorityLoss) -> Check {
         "{}: {missing}.",
         survivors.describe(" did not serve")
     ));
-    let witness = json!({ "away": survivors.last, "why": survivors.missing });
+    let fault_on_minority = &survivors.last;
+    let witness = json!({ "away": fault_on_minority, "why": survivors.missing });
     let waited = Waited::Between(survivors.waited());
     Check::invalid(LIVENESS, about, witness, shown, waited).saying(says)
 }
@@ -248,6 +269,9 @@ fn lapse_violation(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> O
 
 /// Returns whether some node may still serve. Of the `nodes` nodes with clients, that is any whose
 /// final reads did not end with an error.
+///
+/// A single node's failed reads may be harmless, but only while another node serves. So the checks
+/// that excuse such reads ask this first.
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     let failed_nodes = unanswered.iter().filter(|node| node.why.is_some());
     failed_nodes.count() < nodes

@@ -7,47 +7,38 @@
 //! - `InParts`: a finding, perhaps with advice, which may be shortened to fit.
 //!
 //! `collect` joins four groups, in this order: `thin_notes`, `telling_notes`, a note on the live
-//! check of the history, and `ineffective_faults`. Most other functions here write one kind of
-//! note.
+//! check of the history, and `ineffective_faults`. The module `faults` has the notes on single
+//! faults, and `low_rate` the note on slow clients.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod faults;
+mod low_rate;
+
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::thread;
 
 use tribunal_checker::model::Access;
-use tribunal_histories::Value;
-use tribunal_nemesis::report::LATE;
-use tribunal_nemesis::report::UNTESTED_DISKS;
-use tribunal_nemesis::{FaultReport, Node, node_name};
-use tribunal_plan::CONCURRENCY_MAX;
+use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::messages;
-use tribunal_plan::load::DEFAULT_RATE;
 use tribunal_record::RunRecord;
 use tribunal_record::applied::GAP_MIN;
 use tribunal_record::course::Course;
 use tribunal_record::digests::Digests;
 use tribunal_record::meter::LoadMeter;
-use tribunal_report::counts::ByOperation;
 use tribunal_report::note::NoteText;
 use tribunal_report::run::{Check, PhaseReport, RunNote, ThinKind, ThinNote};
 use tribunal_scripts::Step;
 use tribunal_terminal::output::joined;
-use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{Judge, WorkloadInfo};
 
+use self::faults::{
+    faults_not_left_to_scenarios, ineffective_faults, late_fault_note, untested_disks,
+};
+use self::low_rate::low_rate_note;
 use super::live::LiveResult;
 use super::{
     assertions, containers, invariants, node_ends, outages, own_tests, thin, unmet_faults,
 };
-
-/// The most clients for each core that are worth suggesting. More mostly wait for the processor,
-/// and for each other.
-const CLIENTS_PER_CORE: f64 = 64.0;
-
-/// A factor for the advised number of clients. By Little's law, a rate needs as many clients as the
-/// rate times the wait for a response. But that wait grows with more clients, so advise extra ones.
-const CLIENTS_HEADROOM: f64 = 2.0;
 
 /// Returns all notes of a run. `live` is the result of checking the history while it was recorded,
 /// and `load` has the counts of operations in the phase with faults.
@@ -73,6 +64,8 @@ pub fn collect(
 
 /// Returns the notes that are always shown in full.
 fn telling_notes(plan: &Plan, folder: &Path, record: &RunRecord) -> Vec<String> {
+    // First come the notes on the plan, and on how far the run got. The manifest may list
+    // operations that no workload uses.
     let mut notes = plan.system.unknown_operations();
     notes.extend(notes_on_the_end(plan, &record.course));
     notes.extend(note_on_changed_start(plan, &record.course));
@@ -83,6 +76,7 @@ fn telling_notes(plan: &Plan, folder: &Path, record: &RunRecord) -> Vec<String> 
             promises.join(", ")
         ));
     }
+
     // Only the faults of a given schedule have times that they must keep.
     let (generates_faults, plays_scenarios) = (plan.faults.is_drawn(), plan.faults.has_steps());
     if !generates_faults && !plays_scenarios {
@@ -98,35 +92,19 @@ fn telling_notes(plan: &Plan, folder: &Path, record: &RunRecord) -> Vec<String> 
             notes.push(format!("the fault clock leaves {service} out: {why}"));
         }
     }
+
     notes.extend(assertions::notes(&plan.system.info, record));
     notes.extend(invariants::notes(record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));
     notes.extend(shares_note(&record.nodes.served));
+    // The adapter's own problems, such as a driver that had to be restarted.
     notes.extend(record.nodes.troubles.iter().cloned());
+    // The number of messages that the nodes sent each other.
     let operations = record.clients.meter.all.total();
     notes.extend(messages::summarize(folder, operations));
+    // The peculiarities of the system, such as flags that it ignores.
     notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
-
     notes
-}
-
-/// Returns the faults that need a note if they had no effect.
-///
-/// An optional scenario reports by itself that it missed its aim, so its faults need none. That
-/// applies if all scenarios are optional, as generated ones always are. But no scenario says why a
-/// power loss left a disk untested, so such a fault is kept.
-fn faults_not_left_to_scenarios(plan: &Plan, course: &Course) -> Vec<FaultReport> {
-    let mut faults = course.faults.clone();
-    let plays_scenarios = plan.faults.has_steps();
-    let mut from_file = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
-    if plays_scenarios && from_file.all(|it| it.is_optional) {
-        let is_reported_by_scenario = |fault: &FaultReport| {
-            plan.faults.is_scripted(fault.fault)
-                && !fault.evidence.facts.contains_key(UNTESTED_DISKS)
-        };
-        faults.retain(|it| !is_reported_by_scenario(it));
-    }
-    faults
 }
 
 /// Returns a note if a counterexample rests on a refused `cas`. The mistake may be in a driver that
@@ -165,16 +143,11 @@ fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
     Some(format!("the back ends served {all} requests: {shares}"))
 }
 
-/// Returns the reasons why a power loss that took effect has not tested all of a disk. A power loss
-/// without any effect has a note of its own.
-fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
-    let effective = faults.iter().filter(|fault| fault.effective);
-    let partial = effective.filter(|fault| fault.evidence.facts.contains_key(UNTESTED_DISKS));
-    partial.filter_map(|fault| fault.reason.clone()).collect()
-}
-
 /// Returns a note if a node exited after a `start` step changed its command. A node that refuses a
 /// mistyped flag looks like one that crashes.
+///
+/// The note pairs the first exit with the last such step. It does not check that both concern the
+/// same node, and so leaves that to the user.
 fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
     let node = tribunal_nemesis::node_name(course.exits.first()?.node);
     let round = course.rounds.last()?;
@@ -260,7 +233,8 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
         if plan.faults.has_steps() && matches!(unmet.kind, ThinKind::NoSuccessUnder(_)) {
             continue;
         }
-        // Keep only the finding, because these notes give no advice.
+        // Such a note is a single sentence without advice. Make it a finding, which the terminal
+        // may shorten.
         notes.push(unmet.kind.note(NoteText::finding(unmet.text.to_string())));
     }
 
@@ -272,22 +246,6 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
 
     notes.extend(final_read_notes(plan, record));
     notes
-}
-
-/// Returns the note of `rate_note`, with no more clients in its advice than this host has room for.
-fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<ThinNote> {
-    let cores = thread::available_parallelism().map_or(1, usize::from) as f64;
-    let cpu_seconds = record.cpu.harness + record.cpu.nodes;
-    let busy_cores = cpu_seconds / record.timeline.began.elapsed().as_secs_f64();
-
-    let by_operation = record.clients.meter.by_operation();
-    let clients_max = match super::overload::shortage_of_run(record) {
-        // More clients would only wait for the same cores.
-        Some(_) => 0.0,
-        None => useful_clients(cores, busy_cores),
-    };
-    let text = rate_note(plan, load, &by_operation, clients_max)?;
-    Some(ThinKind::LowRate.note(text))
 }
 
 /// Names the nodes that refused their final reads, and a workload that has none.
@@ -354,128 +312,9 @@ pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<S
     ))
 }
 
-/// Reports a fault that did not begin when its schedule says.
-fn late_fault_note(fault: &FaultReport) -> Option<String> {
-    let Value::Int(late_ms) = fault.evidence.facts.get(LATE)? else {
-        return None;
-    };
-    let (id, kind) = (fault.id, fault.fault);
-    let late = HumanTime::secs(*late_ms as f64 / 1e3);
-    Some(format!(
-        "fault {id} ({kind}) was {late} late: it had to wait until another fault released its nodes, \
-         or until a node had its role"
-    ))
-}
-
-/// Reports that clients were much slower than the requested `--rate` because they waited for
-/// responses. Advises more clients, unless that would take more than `clients_max`.
-fn rate_note(
-    plan: &Plan,
-    load: &PhaseReport,
-    by_f: &[ByOperation],
-    clients_max: f64,
-) -> Option<NoteText> {
-    let reached = load.counts.total() as f64 / load.seconds;
-    let wait = usual_wait(by_f)?;
-    let (clients, rate) = (f64::from(plan.load.concurrency), plan.load.rate);
-    // A user who did not choose the rate only needs to know if few operations meet the faults.
-    let is_chosen = rate != DEFAULT_RATE && !plan.series.has_drawn_rate();
-    let acceptable_rate = if is_chosen {
-        rate / 2.0
-    } else {
-        DEFAULT_RATE / 10.0
-    };
-    // `clients / wait` is the rate that the clients could reach. If that is enough, their wait is
-    // not the cause.
-    if reached.max(clients / wait) >= acceptable_rate {
-        return None;
-    }
-
-    let finding = format!(
-        "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
-         waits {} for a response",
-        HumanTime::secs(wait)
-    );
-    let needed = (CLIENTS_HEADROOM * rate * wait).ceil();
-    if needed > clients_max {
-        return Some(NoteText::finding(finding));
-    }
-    Some(NoteText::with_advice(
-        finding,
-        format!("try --concurrency {needed}"),
-    ))
-}
-
-/// Returns the seconds that a client waits for a response, averaged over the kinds of operation:
-/// quick reads must not hide slow writes. Each kind's median ignores the few responses that are
-/// late because of faults.
-fn usual_wait(by_f: &[ByOperation]) -> Option<f64> {
-    let (mut total_ms, mut count) = (0.0, 0);
-    for operation in by_f {
-        if let Some(latency) = operation.latency_ms {
-            total_ms += latency.p50 * operation.counts.ok as f64;
-            count += operation.counts.ok;
-        }
-    }
-    (count > 0).then(|| total_ms / count as f64 / 1e3)
-}
-
-/// Returns the most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
-fn useful_clients(cores: f64, busy: f64) -> f64 {
-    // The run reached less than half of the rate, so the work would at least double.
-    if 2.0 * busy > cores {
-        return 0.0;
-    }
-    (cores * CLIENTS_PER_CORE).min(CONCURRENCY_MAX.into())
-}
-
-/// Returns notes on the faults that did not take effect, with the reasons.
-fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
-    let without: Vec<&FaultReport> = faults.iter().filter(|fault| !fault.effective).collect();
-    let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
-    let note = |alike: &[&FaultReport]| {
-        let who = match alike.len() - 1 {
-            0 => String::new(),
-            1 => " and a later one".to_owned(),
-            more => format!(" and {more} later ones"),
-        };
-        let (id, kind, why) = (alike[0].id, alike[0].fault, why(alike[0]));
-        format!("fault {id} ({kind}){who} did not take effect: {why}")
-    };
-    // Merge neighbours with the same reason, because a load that ended early leaves many of them.
-    let alike = without.chunk_by(|one, next| why(one) == why(next));
-    alike.map(note).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use tribunal_report::counts::{Latencies, OpCounts};
-
     use super::*;
-
-    fn operation(f: &str, ok: u64, median_ms: f64) -> ByOperation {
-        let latencies = Latencies {
-            p50: median_ms,
-            p95: 900.0,
-            p99: 900.0,
-            max: 900.0,
-        };
-        ByOperation {
-            f: f.to_owned(),
-            counts: OpCounts {
-                ok,
-                ..OpCounts::default()
-            },
-            latency_ms: (ok > 0).then_some(latencies),
-        }
-    }
-
-    #[test]
-    fn frequent_quick_reads_do_not_hide_slow_writes() {
-        let mix = [operation("read", 60, 5.0), operation("write", 40, 30.0)];
-        assert_eq!(usual_wait(&mix), Some(0.015));
-        assert_eq!(usual_wait(&[operation("read", 0, 5.0)]), None);
-    }
 
     #[test]
     fn shares_are_shown_only_if_some_node_has_served() {
@@ -485,13 +324,5 @@ mod tests {
             "{note}"
         );
         assert_eq!(shares_note(&[(1, 0)].into()), None);
-    }
-
-    #[test]
-    fn more_clients_are_suggested_only_if_the_machine_has_room() {
-        let too_many_for_two_cores = 918.0;
-        assert!((100.0..too_many_for_two_cores).contains(&useful_clients(2.0, 0.2)));
-        assert!(useful_clients(2.0, 1.5) < 1.0);
-        assert!(useful_clients(64.0, 1.5) >= too_many_for_two_cores);
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! | checker | checks | after a round |
 //! |---|---|---|
-//! | `Order` | linearizability | ask the live check, which follows the history event by event |
+//! | `Order` | linearizability | ask the live check, which follows the history event by event; for registers, also find the `Severity` |
 //! | `Converging` | CRDTs | nothing |
 //! | `Drained`, `Delivered` | queues | run the checker, but ignore a lost element |
 //! | `OffsetLog` | logs | run the checker; for a missing message, report `Behind` |
@@ -16,8 +16,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use tribunal_checker::Limits;
 use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::{Limits, Spec};
 use tribunal_histories::Value;
 use tribunal_record::live_check::{RoundFinding, Severity};
 use tribunal_report::anomaly::Anomaly;
@@ -42,6 +42,10 @@ const SLOW_CHECK_BACKOFF: u32 = 4;
 
 /// The name of a loss in the counterexamples of logs and queues.
 const LOST: &str = "lost";
+
+/// The checker for a `RoundChecker` that only consults the live check, and runs no check itself.
+/// Any `Order` that is not about registers has that effect.
+pub(crate) const ONLY_ASK_LIVE_CHECK: Checker = Checker::Order(Spec::Set);
 
 pub struct RoundChecker {
     checker: Checker,
@@ -87,8 +91,9 @@ impl RoundChecker {
         let finding = self.check_new_keys().unwrap_or(RoundFinding::Nothing);
 
         let mut pause = Duration::ZERO;
-        // Do not back off after the first check. That also covers the burst of contention before
-        // the load, so its time says nothing about later checks.
+        // The first check also covers the time before the load, in which many clients may have
+        // raced for a few keys. So its duration says nothing about later checks, and causes no
+        // pause.
         let is_first_check = self.next_check.is_none();
         if finding == RoundFinding::Nothing && began.elapsed() >= SLOW_CHECK && !is_first_check {
             pause = SLOW_CHECK_BACKOFF * began.elapsed();
@@ -112,6 +117,7 @@ impl RoundChecker {
             Checker::Drained | Checker::Delivered(_) if is_loss(&judged) => RoundFinding::Nothing,
             Checker::OffsetLog if is_loss(&judged) => RoundFinding::Behind(keys),
             _ if judged.witness.is_some() => RoundFinding::Violation,
+            // This arm forgets no reads. `find_lacking_keys` goes by the last reads of each key.
             Checker::Weaker { .. } => match find_lacking_keys(&history) {
                 lacking if lacking.is_empty() => RoundFinding::Nothing,
                 lacking => RoundFinding::Behind(lacking),
@@ -120,41 +126,43 @@ impl RoundChecker {
             // was skipped.
             Checker::OffsetLog => RoundFinding::Nothing,
             _ => {
-                // These reads have been checked, so leaving them out keeps later histories short.
+                // Leave these reads out of later histories, to keep those short. Fewer reads can
+                // only hide a violation, which the check after the run then finds.
                 self.index.forget_reads(&keys);
                 RoundFinding::Nothing
             }
         })
     }
 
-    /// Finds the severity of the violations in the refuted registers that this round touched. That
-    /// decides whether the run ends early:
+    /// Finds the severity of the violations in the refuted registers that this round touched.
     ///
-    /// - `StaleReads`: the rounds go on, to look for something worse.
-    /// - `Worse`, such as a lost write, or `Unclear`: the run reads the keys again, and repeats
-    ///   this check. It ends if the severity is then `Worse`.
+    /// At the end of a run, nodes whose last reads differ have diverged. But this run is not over,
+    /// so one of them may only be behind. That takes up to two diagnoses:
+    ///
+    /// | assuming that the last reads are final | without that assumption | severity |
+    /// |---|---|---|
+    /// | only stale reads | | `StaleReads` |
+    /// | diverged replicas | only stale reads | `Unclear` |
+    /// | anything else, such as a lost write | | `Worse` |
     fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
-        let keys = &self.index.update()? & refuted;
+        let keys_of_round = self.index.update()?;
+        let keys: BTreeSet<Value> = keys_of_round.intersection(refuted).cloned().collect();
         let with_faults = true;
         let history = self.index.history_of(&keys, with_faults)?;
         let judged =
             self.checker
                 .judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, self.limits.clone())?;
 
-        // First diagnose as if the last reads were final. Nodes that differ there have then
-        // diverged.
-        let context = Context {
+        let as_if_final = Context {
             ends_at_rest: true,
             ..Context::NONE
         };
-        let Some(diagnosis) = diagnosis::diagnose(&history, &judged, context) else {
+        let Some(diagnosis) = diagnosis::diagnose(&history, &judged, as_if_final) else {
             return Ok(RoundFinding::Nothing);
         };
 
         let is_divergence =
             diagnosis.headline.kind == FailureKind::Anomaly(Anomaly::DivergedReplicas);
-        // But the run is not over, and one of those nodes may just be behind. That is possible if a
-        // diagnosis without the assumption finds only stale reads.
         let severity = if diagnosis.anomalies.has_only_stale_reads() {
             Severity::StaleReads
         } else if is_divergence

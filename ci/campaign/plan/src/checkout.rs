@@ -52,18 +52,21 @@ impl UserOptions {
         let root = git_root(current).unwrap_or(current);
         let checkout = relative(root, folder);
 
-        let system = self.system.as_deref().filter(|it| Manifest::is_file(it));
-        let paths = [system.map(PathBuf::from), self.test_directory.clone()];
+        let system_path = self.system.as_deref().filter(|it| is_spelled_as_path(it));
+        let paths = [system_path.map(PathBuf::from), self.test_directory.clone()];
         let has_path_in_project = paths.iter().flatten().any(|it| it.starts_with(root));
         // Spell a path inside the project through `checkout`, so that `resolve` can swap the root.
-        let [system, tests] = paths.map(|path| {
+        let [system_path, tests] = paths.map(|path| {
             path.map(|path| match path.strip_prefix(root) {
                 Ok(inner) => checkout.join(inner),
                 Err(_) => relative(&path, folder),
             })
         });
 
-        self.system = system.map(into_text).or(self.system.take());
+        // A system that is given by name stays as it is.
+        if let Some(path) = system_path {
+            self.system = Some(into_text(path));
+        }
         self.test_directory = tests;
         self.checkout = has_path_in_project.then_some(checkout);
     }
@@ -71,7 +74,7 @@ impl UserOptions {
     /// Looks in the working folder for the paths of a recorded run that do not exist, such as the
     /// absolute paths that earlier versions wrote on another host.
     pub(crate) fn relocate_missing(&mut self, current: &Path) {
-        if let Some(system) = self.system.as_mut().filter(|it| Manifest::is_file(it))
+        if let Some(system) = self.system.as_mut().filter(|it| is_spelled_as_path(it))
             && let Some(found) = find_by_ending(Path::new(system), current)
             && is_expected_system(&found, &self.system_name)
         {
@@ -108,45 +111,59 @@ impl CampaignPaths {
             _ => folder.join(path),
         };
 
-        let system = self.system_file().map(resolve);
-        let system = system.or_else(|| self.system_in(folder)).map(into_text);
+        let system_path = match self.system_path() {
+            Some(written) => Some(resolve(written)),
+            None => self.find_folder_for_name(folder),
+        };
         if !self.test.is_empty() || self.scenario.iter().any(ScenarioTable::may_have_commands) {
             let written = self.test_directory.as_deref().unwrap_or(Path::new("."));
             self.test_directory = Some(resolve(written));
         }
-        self.system = system.or(self.system);
+        if let Some(path) = system_path {
+            self.system = Some(into_text(path));
+        }
         self
     }
 
-    /// Returns the root of the project that the file's paths should refer to.
+    /// Returns the root of the project that the file's paths should refer to. That is the first of
+    /// these folders that `is_checkout` recognises:
+    ///
+    /// | candidate | situation |
+    /// |---|---|
+    /// | the working folder's repository | the user works in a clone, and the file is anywhere |
+    /// | the working folder | the user works at the root of a copy without git |
+    /// | the file's repository | the file was copied into a clone, and the user is elsewhere |
+    /// | the root as written | the file is still where the run saved it |
+    /// | any folder above the file | the file was moved within a copy without git |
+    ///
+    /// With `None`, all paths stay relative to the file.
     fn find_checkout(&self, folder: &Path, current: &Path) -> Option<PathBuf> {
         let folder = current.join(folder).canonicalize().ok()?;
         let written = folder.join(self.checkout.as_ref()?);
 
-        // Try in this order: the working folder's repository, the working folder itself, the file's
-        // repository, the root as written, and any folder above the file.
         let at_hand = [git_root(current), Some(current), git_root(&folder)];
         let roots = at_hand.into_iter().flatten().chain([&*written]);
         let mut roots = roots.chain(folder.ancestors());
-        let mut found = roots.find(|it| self.is_checkout(it));
-
-        // `is_checkout` recognises a root by the system's file or by the test. If the campaign file
-        // names neither, the commands in its scenarios run at the written path, such as `../..`.
-        // That is right for a file in its run's folder, which has a schedule next to it. But from a
-        // copy, the path leads to an unrelated folder, so take the working folder instead.
-        let is_copy = !folder.join(SCHEDULE).exists();
-        let names_neither = self.test.is_empty() && self.system_file().is_none();
-        if is_copy && names_neither {
-            found = found.or(Some(current));
+        if let Some(root) = roots.find(|it| self.is_checkout(it)) {
+            return root.canonicalize().ok();
         }
-        found?.canonicalize().ok()
+
+        // A file that names no system file and no test gives `is_checkout` little to go on. Its
+        // written paths, such as `../..`, are still right in its run's folder, which has a schedule
+        // next to it. From a copy they lead to an unrelated folder, so take the working folder.
+        let is_copy = !folder.join(SCHEDULE).exists();
+        let names_neither = self.test.is_empty() && self.system_path().is_none();
+        if is_copy && names_neither {
+            return current.canonicalize().ok();
+        }
+        None
     }
 
     /// Returns whether a folder looks like the project's root: it has the system's file at the
     /// right path. If the project has no such file, the test serves as evidence instead.
     fn is_checkout(&self, root: &Path) -> bool {
         let below_root = |path| Some(root.join(self.within_checkout(path)?));
-        if let Some(system) = self.system_file().and_then(below_root) {
+        if let Some(system) = self.system_path().and_then(below_root) {
             return is_expected_system(&system, &self.system_name);
         }
 
@@ -163,14 +180,15 @@ impl CampaignPaths {
         tests.exists() && root.join(GIT_FOLDER).exists()
     }
 
-    fn system_file(&self) -> Option<&Path> {
+    /// Returns the system's path as written, or `None` if the system is given by name.
+    fn system_path(&self) -> Option<&Path> {
         let system = self.system.as_deref();
-        system.filter(|it| Manifest::is_file(it)).map(Path::new)
+        system.filter(|it| is_spelled_as_path(it)).map(Path::new)
     }
 
     /// Resolves a bare name to a folder next to the file, unless Tribunal has a system of that
     /// name.
-    fn system_in(&self, folder: &Path) -> Option<PathBuf> {
+    fn find_folder_for_name(&self, folder: &Path) -> Option<PathBuf> {
         let name = self.system.as_deref()?;
         let path = Path::new(".").join(folder).join(name);
         let has_system = is_manifest(&path) || compose_file_in(&path).is_some();
@@ -185,6 +203,12 @@ impl CampaignPaths {
     fn within_checkout<'a>(&self, path: &'a Path) -> Option<&'a Path> {
         path.strip_prefix(self.checkout.as_ref()?).ok()
     }
+}
+
+/// Returns whether `system` is a path such as `./kv`, and not a name such as `redis`. Only the
+/// spelling counts, and the file need not exist.
+fn is_spelled_as_path(system: &str) -> bool {
+    Manifest::is_file(system)
 }
 
 /// Returns whether a file describes the expected system, since another project may have a manifest

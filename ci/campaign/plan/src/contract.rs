@@ -1,51 +1,36 @@
-//! Refuses faults that a system does not claim to survive, unless the user insists. Violations
-//! under such faults prove nothing against the system.
+//! Turns a system's contract into limits on faults. A violation under a fault beyond these limits
+//! proves nothing against the system, so a run refuses such a fault unless the user insists.
 //!
-//! A *contract* gives each kind of fault an `Extent`: none, one, a minority or all of the nodes.
+//! The key `stands` gives each kind of fault an `Extent`: none, one, a minority or all of the
+//! nodes.
 //!
 //! ```text
 //! [contract]
 //! stands = { kill = "minority", clock = "none" }
-//! serves-without = "one"
 //! ```
 //!
 //! With five nodes, this system survives a kill as long as at most two nodes are *away*: down,
-//! paused or cut off, by any fault. It also promises to go on serving while one node is away. A
-//! `Budget` has the limits of `stands` as numbers, so `budget.of(Kill)` is 2 here.
+//! paused or cut off, by any fault. A `Budget` has the limits as numbers, so `budget.of(Kill)` is 2
+//! here.
 //!
-//! A limit may be marked `by-itself`. Nodes that are away under other faults then do not count
-//! against it.
-//!
-//! Each service of a system has its own contract. `services_alone` gives each as a system of its
-//! own, which the code calls `alone`.
-//!
-//! A schedule may end with a `last` fault, which keeps a few nodes broken to test that the others
-//! serve without them. That needs both `stands` and `serves-without`.
-//!
-//! | to find out | call |
+//! | module | holds against the contract |
 //! |---|---|
-//! | if the user's flags are allowed | `check_contract`, `check_named_targets` |
-//! | if a schedule from a file is allowed | `check_contract_scheduled` |
-//! | the same for any schedule, without an error | `is_promised`, `unpromised_faults` |
-//! | which faults exceed `stands`, ignoring the services | `find_exceeding` |
-//! | if a last fault is allowed | `must_serve`, which builds on `serves_without` |
+//! | `flags` | the options for random faults, such as `--targets` |
+//! | `schedules` | the faults of a schedule |
+//! | `outages` | a set of nodes that stay away, while the others must serve |
+
+mod flags;
+mod outages;
+mod schedules;
 
 use std::cmp;
-use std::path::Path;
-use std::time::Duration;
 
 use tribunal_adapter::Extent;
-use tribunal_adapter::stack::{Duty, StackService};
-use tribunal_nemesis::schedule::{
-    Budget, LASTS_MS_MIN, LastFault, Schedule, ScheduledFault, Seconds,
-};
-use tribunal_nemesis::{ClockChange, FaultKind, FaultOption, Node};
+use tribunal_nemesis::schedule::{Budget, Seconds};
+use tribunal_nemesis::{FaultKind, FaultOption};
 use tribunal_terminal::exit::usage;
 
-use super::fault_flags::{FaultOptions, TargetArg};
 use super::system::SystemPlan;
-use super::target_choice::TargetChoice;
-use super::types::List;
 
 const OR_BEYOND: &str = "leave it out, or add --beyond-contract to see what happens: violations \
                          then prove nothing against the system";
@@ -57,9 +42,6 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 
 impl SystemPlan {
     /// Returns how many nodes may be away while a fault of each kind is in place.
-    ///
-    /// The budget ignores the mark `by-itself`. That only makes it stricter, so faults within it
-    /// keep to the contract.
     pub fn fault_budget(&self) -> Budget {
         let limits = self.info.contract.limits();
         let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
@@ -76,6 +58,7 @@ impl SystemPlan {
             clocks: self.info.contract.clocks_within,
         };
 
+        // This kind has a limit even if the contract does not name it.
         let held_links = self.promised_extent(FaultKind::HELD_LINKS);
         if held_links != Extent::All {
             let most = held_links.of(self.nodes.into());
@@ -84,9 +67,11 @@ impl SystemPlan {
         budget
     }
 
-    /// Returns the extent to which the system survives a kind of fault. Held links are a short
-    /// partition to some systems, and a delay to others. So unless the contract names `held-links`,
-    /// the stricter of those two limits applies.
+    /// Returns the extent to which the system survives a kind of fault.
+    ///
+    /// The fault `held-links` stalls single connections for a moment. That is a short partition to
+    /// some systems, and a delay to others. So unless the contract names `held-links`, the stricter
+    /// of those two limits applies.
     fn promised_extent(&self, kind: FaultKind) -> Extent {
         let contract = &self.info.contract;
         if kind != FaultKind::HELD_LINKS || contract.limit(kind.name()).is_some() {
@@ -98,195 +83,14 @@ impl SystemPlan {
         cmp::min_by_key(cuts, delays, |it| it.of(self.nodes.into()))
     }
 
-    /// Returns the kinds whose limits are `by-itself`: nodes under other faults do not count
-    /// against them.
+    /// Returns the kinds whose limits have the mark `by-itself`. With `kill.by-itself = "one"`, one
+    /// node may be killed however many others are paused or cut off.
+    ///
+    /// A `Budget` has no such marks, so by itself it is stricter than the contract.
     pub fn kinds_limited_by_themselves(&self) -> Vec<FaultKind> {
         let limits = self.info.contract.limits();
         let own = limits.filter(|(_, limit)| limit.is_by_itself && limit.extent != Extent::All);
         own.filter_map(|(name, _)| name.parse().ok()).collect()
-    }
-
-    /// Returns the positions of the faults that go beyond the contract, either on their own or
-    /// because other faults take further nodes away at the same time. This respects `by-itself`.
-    pub(crate) fn find_exceeding(&self, faults: &[ScheduledFault]) -> Vec<usize> {
-        let by_themselves = self.kinds_limited_by_themselves();
-        self.fault_budget()
-            .exceeded_apart(faults, self.nodes.into(), &by_themselves)
-    }
-
-    /// Returns whether the contract allows these faults at the same time.
-    pub fn allows_together(&self, faults: &[ScheduledFault]) -> bool {
-        let mut together = Schedule {
-            faults: faults.to_vec(),
-            ..Schedule::default()
-        };
-        // Move all faults to the same start and give each a length, so that they overlap.
-        for fault in &mut together.faults {
-            fault.at = Duration::ZERO;
-            fault.lasts = fault.lasts.max(Duration::from_millis(1));
-        }
-        self.is_promised(&together)
-    }
-
-    /// Refuses faults and targets outside the contract.
-    pub fn check_contract(&self, faults: &[FaultKind], draw: &FaultOptions) -> anyhow::Result<()> {
-        let budget = self.fault_budget();
-        if let Some(kind) = faults.iter().find(|kind| budget.of(**kind) == 0) {
-            // The system survives this kind on no node, so no target or option is to blame.
-            return Err(self.refusal(*kind, ""));
-        }
-
-        for target in List::items(&draw.targets) {
-            // A part is a choice of nodes such as `leader` or `minority`, and not a name.
-            let Some(part) = target.value.part() else {
-                continue;
-            };
-            let is_beyond = |kind: &FaultKind| {
-                let fewest_nodes_hit = budget.least(*kind, part, self.nodes.into());
-                faults.contains(kind) && fewest_nodes_hit > budget.of(*kind)
-            };
-            if let Some(kind) = target.kinds().into_iter().find(is_beyond) {
-                return Err(self.refusal(kind, &format!("--targets {target}: ")));
-            }
-        }
-
-        // The error of a drifting clock grows with the length of its fault. So refuse a drift only
-        // if even the shortest fault would exceed the limit.
-        let offset = |clock: &ClockChange| clock.farthest(Duration::from_millis(LASTS_MS_MIN));
-        let is_beyond =
-            |clock: &&ClockChange| budget.clocks.is_some_and(|most| offset(clock) > most);
-        let clock = List::items(&draw.clocks).iter().find(is_beyond);
-        let kind = faults.iter().find(|it| it.has_option(FaultOption::Clock));
-        match kind.zip(clock) {
-            Some((kind, clock)) => Err(self.refusal(*kind, &format!("--clocks '{clock}': "))),
-            None => Ok(()),
-        }
-    }
-
-    /// Refuses targets that name a service, and go beyond its contract.
-    pub fn check_named_targets(
-        &self,
-        faults: &[FaultKind],
-        draw: &FaultOptions,
-    ) -> anyhow::Result<()> {
-        for (service, alone) in &self.services_alone() {
-            let budget = alone.fault_budget();
-            let is_named = |it: &&TargetArg| matches!(&it.value, TargetChoice::Named(name, _) if *name == service.name);
-            for target in List::items(&draw.targets).iter().filter(is_named) {
-                let mut kinds = faults.to_vec();
-                kinds.retain(|it| target.applies_to(*it));
-                // `kill:db` insists on a kill, and is refused if `db` survives none. A plain `db`
-                // asks only for the kinds that `db` does survive.
-                if target.fault.is_none() {
-                    kinds.retain(|it| budget.of(*it) > 0);
-                }
-
-                let only_this = FaultOptions {
-                    targets: Some(List(vec![target.clone()])),
-                    ..FaultOptions::default()
-                };
-                alone.check_contract(&kinds, &only_this)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Like [`Self::check_contract`], for a schedule from a file.
-    pub fn check_contract_scheduled(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
-        // Check each service against its own contract, and then the system as a whole.
-        for (service, alone) in &self.services_alone() {
-            let own = Schedule {
-                faults: Vec::from_iter(schedule.faults.iter().filter_map(|it| it.within(service))),
-                ..Schedule::default()
-            };
-            alone.check_own_contract(path, &own)?;
-        }
-        self.check_own_contract(path, schedule)
-    }
-
-    /// Checks a schedule against this plan's contract, without looking at each of its services.
-    fn check_own_contract(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
-        let path = path.display();
-        let budget = self.fault_budget();
-        if let Some(index) = self.find_exceeding(&schedule.faults).first() {
-            let fault = &schedule.faults[*index];
-            let is_allowed_singly = self.find_exceeding(std::slice::from_ref(fault)).is_empty();
-            let together = if is_allowed_singly {
-                ", together with other faults"
-            } else {
-                ""
-            };
-            let at = Seconds(fault.at);
-            let prefix = format!("{path}: the {} at {at}{together}: ", fault.fault);
-            return Err(self.refusal(fault.fault, &prefix));
-        }
-
-        // Only the last fault is left to check. If it is not allowed, say which key forbids it.
-        let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
-            return Ok(());
-        };
-        let (name, LastFault { fault, targets }) = (&self.info.name, last);
-        let prefix = format!("{path}: the last fault, a {fault} of {targets}: ");
-        if last.nodes().len() > budget.of(*fault) {
-            return Err(self.refusal(*fault, &prefix));
-        }
-
-        let field = match self.info.file() {
-            Some(_) => " (`serves-without` under [contract])",
-            None => "",
-        };
-        refuse!("{prefix}{name} does not claim to serve without {targets}{field}; {OR_BEYOND}")
-    }
-
-    pub fn is_promised(&self, schedule: &Schedule) -> bool {
-        self.unpromised_faults(schedule).is_empty()
-    }
-
-    /// Returns the positions of a schedule's faults outside the contract. The position of `last`
-    /// comes after all others.
-    pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
-        let mut indices = self.find_exceeding(&schedule.faults);
-        for (service, alone) in &self.services_alone() {
-            let numbered = schedule.faults.iter().enumerate();
-            let (positions, own): (Vec<usize>, Vec<ScheduledFault>) = numbered
-                .filter_map(|(index, fault)| Some((index, fault.within(service)?)))
-                .unzip();
-            // Translate the positions within the service back to those in the schedule.
-            let exceeded = alone.find_exceeding(&own);
-            indices.extend(exceeded.into_iter().map(|index| positions[index]));
-        }
-        indices.sort_unstable();
-        indices.dedup();
-
-        let last = schedule.last.as_ref().filter(|last| !self.must_serve(last));
-        indices.extend(last.map(|_| schedule.faults.len()));
-        indices
-    }
-
-    /// Returns whether the system must serve while these nodes stay broken.
-    pub fn must_serve(&self, last: &LastFault) -> bool {
-        let away = last.nodes();
-        let is_within =
-            |system: &SystemPlan, hit: usize| hit <= system.fault_budget().of(last.fault);
-        let mut services = self.services_alone().into_iter();
-        services.all(|(service, alone)| is_within(&alone, nodes_within(&service, away).len()))
-            && is_within(self, away.len())
-            && self.serves_without(away)
-    }
-
-    /// Returns whether the other nodes promise to serve while these are gone.
-    pub fn serves_without(&self, away: &[Node]) -> bool {
-        self.services_alone().into_iter().all(|(service, alone)| {
-            let lost = nodes_within(&service, away);
-            let can_spare_its_nodes = alone.info.serves_without(alone.nodes, &lost);
-
-            // Say that an app uses a database, which loses a node and survives that. Clients are
-            // served only if the app turns to another database node. So the service with the
-            // clients must have a `serves-without` of its own, even if it loses no node.
-            let needs_promise = service.duty == Duty::Clients && self.info.is_composed();
-            let has_promise = alone.info.contract.serves_without != Extent::None;
-            can_spare_its_nodes && (has_promise || !needs_promise)
-        })
     }
 
     /// Returns the error for a fault beyond the contract. `prefix` names the flag or file to blame.
@@ -317,14 +121,10 @@ impl SystemPlan {
     }
 }
 
-/// Returns the positions within a service of those `nodes` that belong to it.
-fn nodes_within(service: &StackService, nodes: &[Node]) -> Vec<Node> {
-    let positions = nodes.iter().filter_map(|node| service.position_of(*node));
-    positions.collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::{Value, json};
     use tribunal_report::files::CAMPAIGN;
 

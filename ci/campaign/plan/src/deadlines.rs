@@ -71,6 +71,22 @@ impl Deadlines {
     }
 }
 
+/// The extra time that a failure detector gets on a busy host.
+const DETECTION_SLACK: Duration = Duration::from_millis(500);
+
+/// Returns the time for which a failed node may go unsuspected, if a failure detector promises to
+/// suspect it `within` this time.
+pub fn detection_limit(within: Duration) -> Duration {
+    within + DETECTION_SLACK
+}
+
+/// Returns the time for which a failure detector may keep false suspicions after the heal. The
+/// checker ignores the first half of this time. With twice the limit, that half is a whole
+/// `detection_limit`.
+pub fn settle_time(within: Duration) -> Duration {
+    2 * detection_limit(within)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -1,31 +1,27 @@
-//! Parses and checks the flag `--faults`, and the flags and fields that shape random faults. The
-//! comment on each field of `FaultOptions` is its text in `--help`.
+//! The flags that shape random faults, such as `--targets` and `--fault-lasts`.
 //!
-//! - `FaultOptions` has the flags. `check` refuses those that would have no effect, and `apply_to`
-//!   passes them on to the generator of schedules.
-//! - `FaultsArg` is the value of `--faults`.
-//! - `PerFault` is a value that may name one kind of fault, as in `--targets kill:leader` or
-//!   `--fault-lasts 1s,partition:3s`. A value that names no kind, like this `1s`, is *plain*.
+//! `FaultOptions` has the flags, and the comment on each field is its text in `--help`. `check`
+//! refuses flags that would have no effect, and `apply_to` passes the flags on to the generator of
+//! schedules. The module `values` parses their values, and `unused` finds the values that apply to
+//! none of a run's faults.
 //!
-//! A system's *own* faults are those that its manifest defines with commands. The fault `crash-at`
-//! ends a built-in node right after an *output*: it has sent a message, answered a client, or
-//! persisted a record. An output is *early* if it leaves before an earlier record is durable.
+//! The `--crash-…` flags are for the fault `crash-at`, which ends a built-in node right after an
+//! *output*: the node has sent a message, answered a client, or persisted a record. An output is
+//! *early* if it leaves before an earlier record is durable.
 
-use std::fmt;
-use std::str::FromStr;
+mod unused;
+mod values;
 
 use clap::Args;
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Serialize};
 use tribunal_catalog::SystemInfo;
-use tribunal_catalog::lookup::faults_named;
-use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::ScheduleOptions;
-use tribunal_nemesis::{
-    ClockChange, CrashChoice, Cut, FaultKind, FaultOption, Shape, Strength, as_typed,
-};
-use tribunal_terminal::output::joined;
+use tribunal_nemesis::{ClockChange, CrashChoice, Cut, FaultKind, Shape};
 use tribunal_terminal::units::{Time, in_range};
 
+pub use self::values::{
+    FaultValue, FaultsArg, IntervalArg, Intervals, PerFault, StrengthArg, TargetArg,
+};
 use super::NODES_MAX;
 use super::target_choice::TargetChoice;
 use super::types::List;
@@ -106,72 +102,6 @@ impl FaultOptions {
         self.fault_interval.is_some() || self.fault_lasts.is_some()
     }
 
-    /// Removes the values that apply to none of `faults`. Returns each as the user would type it,
-    /// with the faults that it does apply to.
-    ///
-    /// A plain value, such as `--fault-lasts 1s`, suits every kind of fault, so it is unused only
-    /// if there are no faults at all. `kinds_of_plain_values` is the list of kinds that such a
-    /// value is taken to apply to. Usually pass `faults`. If that is empty, pass the default kinds,
-    /// so that an error has some to suggest.
-    pub fn remove_unused(
-        &mut self,
-        faults: &[FaultKind],
-        kinds_of_plain_values: &[FaultKind],
-    ) -> Vec<(String, Vec<FaultKind>)> {
-        let mut unused = Vec::new();
-        // Returns true, and records the value, if none of its `kinds` is among the faults.
-        let mut note_if_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
-            let is_used = kinds.iter().any(|kind| faults.contains(kind));
-            if !is_used {
-                unused.push((format!("--{flag} {value}"), kinds));
-            }
-            !is_used
-        };
-        let kinds_with = |option| {
-            let all = FaultKind::ALL.iter().copied();
-            all.filter(|kind| kind.has_option(option)).collect()
-        };
-        let kinds_of = |kind: Option<FaultKind>| {
-            kind.map_or(kinds_of_plain_values.to_vec(), |kind| vec![kind])
-        };
-
-        // A target may apply only to a system's own faults. `kinds` does not list those, so
-        // `note_if_unused` would call the target unused. `applies_to` knows them.
-        List::remove(&mut self.targets, |it| {
-            let is_used = faults.iter().any(|kind| it.applies_to(*kind));
-            !is_used && note_if_unused("targets", it, it.kinds())
-        });
-        List::remove(&mut self.strength, |it| {
-            note_if_unused("strength", it, kinds_of(it.fault))
-        });
-
-        // These flags apply only to the faults that have the matching option.
-        (self.shapes).take_if(|it| note_if_unused("shapes", it, kinds_with(FaultOption::Shape)));
-        (self.cuts).take_if(|it| note_if_unused("cuts", it, kinds_with(FaultOption::Cut)));
-        (self.clocks).take_if(|it| note_if_unused("clocks", it, kinds_with(FaultOption::Clock)));
-        (self.crash_after)
-            .take_if(|it| note_if_unused("crash-after", it, kinds_with(FaultOption::Crash)));
-        (self.crash_within)
-            .take_if(|it| note_if_unused("crash-within", it, kinds_with(FaultOption::Crash)));
-        (self.crash_lag)
-            .take_if(|it| note_if_unused("crash-lag", it, kinds_with(FaultOption::Crash)));
-
-        // These flags apply to any fault.
-        (self.max_faulty).take_if(|it| note_if_unused("max-faulty", it, kinds_of(None)));
-        (self.quiet).take_if(|it| note_if_unused("quiet", it, kinds_of(None)));
-        (self.recovery).take_if(|it| note_if_unused("recovery", it, kinds_of(None)));
-
-        // Each value of these flags can name its own kind.
-        let (interval, lasts) = (&mut self.fault_interval, &mut self.fault_lasts);
-        for (flag, times) in [("fault-interval", interval), ("fault-lasts", lasts)] {
-            times.take_if(|Intervals(all)| {
-                all.retain(|it| !note_if_unused(flag, it, kinds_of(it.fault)));
-                all.is_empty()
-            });
-        }
-        unused
-    }
-
     /// Copies these flags into the options from which a schedule is generated.
     pub fn apply_to(&self, options: &mut ScheduleOptions) {
         for target in List::items(&self.targets) {
@@ -196,8 +126,8 @@ impl FaultOptions {
         options.crash_within = self.crash_within.map(u64::from);
         options.crash_lag = self.crash_lag.unwrap_or_default().0;
 
-        // A plain value is the default for all kinds. `paces` has the interval and the duration of
-        // single kinds.
+        // A time that names no kind is the default for all kinds. `paces` has the interval and the
+        // duration of single kinds.
         for arg in self.fault_interval.iter().flat_map(|Intervals(all)| all) {
             let Time(time) = arg.value;
             match arg.fault {
@@ -268,255 +198,5 @@ impl FaultOptions {
             );
         }
         Ok(())
-    }
-
-    /// Refuses a value that applies to none of these faults.
-    fn check_used(&self, faults: &List<FaultKind>) -> anyhow::Result<()> {
-        let kinds_of_plain_values = if faults.0.is_empty() {
-            FaultKind::DEFAULT
-        } else {
-            &faults.0
-        };
-        let unused = self.clone().remove_unused(&faults.0, kinds_of_plain_values);
-        let Some((flag, fitting_kinds)) = unused.into_iter().next() else {
-            return Ok(());
-        };
-
-        let extended_faults = List([&faults.0[..], &fitting_kinds].concat());
-        let fitting_kinds = List(fitting_kinds);
-        // A plain target, such as `--targets leader`, does not apply to partitions. Suggest the
-        // shape that cuts off the leader instead.
-        let is_plain_target = flag.starts_with("--targets") && !flag.contains(':');
-        let shapes = if is_plain_target && faults.0.contains(&FaultKind::Partition) {
-            "--shapes isolate-leader, "
-        } else {
-            ""
-        };
-        refuse!(
-            "{flag} applies to {fitting_kinds}, but the faults are {faults}; try {shapes}--faults {extended_faults}, or leave it out"
-        )
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum FaultsArg {
-    /// Every fault that the system and this host support.
-    All,
-    #[serde(untagged)]
-    These(List<FaultKind>),
-}
-
-/// Replaces the name of each package in a list with its faults. A *package* is a name for several
-/// kinds, such as `packet`.
-fn expand_packages(text: &str) -> String {
-    let words = text.split(',').map(str::trim);
-    let words = words.map(|word| match faults_named(word) {
-        Ok(faults) => List(faults).to_string(),
-        Err(_) => word.to_owned(),
-    });
-    joined(words, ",")
-}
-
-impl FaultsArg {
-    pub const NONE: FaultsArg = FaultsArg::These(List(Vec::new()));
-}
-
-impl FromStr for FaultsArg {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
-        match expand_packages(text).parse() {
-            // Try `all` last, because a system may have its own fault with this name.
-            Err(_) if text == "all" => Ok(FaultsArg::All),
-            these => these.map(FaultsArg::These),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for FaultsArg {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let words = List::<String>::deserialize(deserializer)?;
-        words.to_string().parse().map_err(de::Error::custom)
-    }
-}
-
-/// A value for one kind of fault, such as `kill:leader`, or for every kind that can have it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PerFault<T> {
-    pub fault: Option<FaultKind>,
-    pub value: T,
-}
-
-/// The nodes that faults may hit: `leader`, `kill:leader`.
-pub type TargetArg = PerFault<TargetChoice>;
-
-/// The strength of a fault: `loss:20%`.
-pub type StrengthArg = PerFault<Strength>;
-
-/// A duration: `2s`, `partition:5s`.
-pub type IntervalArg = PerFault<Time>;
-
-/// A value that can differ by kind of fault.
-pub trait FaultValue: Sized {
-    /// Parses a value for faults of this kind, or for any.
-    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String>;
-}
-
-impl FaultValue for TargetChoice {
-    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
-        let target: TargetChoice = text.parse()?;
-        let Some(kind) = fault.filter(|kind| !target.fits(*kind)) else {
-            return Ok(target);
-        };
-
-        if kind.has_option(FaultOption::Shape) {
-            return Err(format!("a {kind} has shapes, not targets"));
-        }
-        let allowed = List(kind.targets().to_vec());
-        Err(format!("a {kind} may hit {allowed}, not {target}"))
-    }
-}
-
-impl FaultValue for Strength {
-    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
-        let Some(kind) = fault else {
-            return Err(format!(
-                "expected FAULT:STRENGTH such as loss:20%, not `{text}`"
-            ));
-        };
-        let strength: Strength = text.parse()?;
-        let Some((least, _)) = kind.strengths() else {
-            return Err(format!("a {kind} has no strength"));
-        };
-        let range = match least {
-            _ if strength.fits(kind) => return Ok(strength),
-            Strength::Percent(_) => ", from 1% to 100%",
-            _ => "",
-        };
-        Err(format!(
-            "expected a strength such as {least} of a {kind}{range}, not {strength}"
-        ))
-    }
-}
-
-impl FaultValue for Time {
-    fn parse(text: &str, _: Option<FaultKind>) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl TargetArg {
-    /// Returns the built-in kinds of fault that this target applies to, or the kind that it names.
-    pub fn kinds(&self) -> Vec<FaultKind> {
-        let all = match self.value {
-            TargetChoice::Nodes(_) => FaultKind::ON_NODES,
-            TargetChoice::Named(..) | TargetChoice::Edge(_) => FaultKind::ALL,
-        };
-        let fitting = || {
-            all.iter()
-                .copied()
-                .filter(|it| self.value.fits(*it))
-                .collect()
-        };
-        self.fault.map_or_else(fitting, |kind| vec![kind])
-    }
-
-    /// Returns whether this target applies to a kind. Like [`Self::kinds`], but a plain
-    /// target that names a service or a node also applies to a system's own faults.
-    pub fn applies_to(&self, kind: FaultKind) -> bool {
-        let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
-        self.kinds().contains(&kind) || (is_for_own && kind.is_own())
-    }
-}
-
-impl<T: FaultValue> FromStr for PerFault<T> {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (fault, value) = text.split_once(':').unzip();
-        let fault = fault.map(str::parse).transpose();
-        let fault = fault.map_err(|error: UnknownWord| error.to_string())?;
-        let value = T::parse(value.unwrap_or(text), fault)?;
-        Ok(PerFault { fault, value })
-    }
-}
-
-impl<T: fmt::Display> fmt::Display for PerFault<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.fault {
-            Some(fault) => write!(f, "{fault}:{}", self.value),
-            None => self.value.fmt(f),
-        }
-    }
-}
-
-/// Durations for all kinds of fault or for some. Written as a list: `2s,partition:5s`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Intervals(pub Vec<IntervalArg>);
-
-impl FromStr for Intervals {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
-        let mut args: Vec<IntervalArg> = Vec::new();
-        for word in text.split(',') {
-            let arg: IntervalArg = word.trim().parse()?;
-            if args.iter().any(|other| other.fault == arg.fault) {
-                return Err(format!("expected one time for each kind, found {word} too"));
-            }
-            args.push(arg);
-        }
-        Ok(Intervals(args))
-    }
-}
-
-impl fmt::Display for Intervals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        List(self.0.clone()).fmt(f)
-    }
-}
-
-as_typed!(TargetArg, Intervals, StrengthArg);
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::testing::drawn;
-
-    #[test]
-    fn a_package_expands_to_its_faults_in_flags_and_files() {
-        let faults: FaultsArg = "kill,packet".parse().unwrap();
-        let listed: FaultsArg = serde_json::from_str(r#"["kill", "packet"]"#).unwrap();
-        let expected = [&[FaultKind::Kill], FaultKind::ON_PACKETS].concat();
-        assert_eq!(faults, FaultsArg::These(List(expected)));
-        assert_eq!(listed, faults);
-        let none: FaultsArg = serde_json::from_str("[]").unwrap();
-        assert_eq!(none, FaultsArg::These(List(Vec::new())));
-    }
-
-    #[test]
-    fn a_pace_may_name_its_fault_once() {
-        let paces: Intervals = "2s,partition:5s".parse().unwrap();
-        assert_eq!(paces.to_string(), "2s,partition:5s");
-        for wrong in ["2s,3s", "flood:1s", "partition:", ""] {
-            assert!(wrong.parse::<Intervals>().is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn a_target_may_name_its_fault() {
-        for text in ["leader", "kill:majority", "coordinator", "compact:prepared"] {
-            assert_eq!(text.parse::<TargetArg>().unwrap().to_string(), text);
-        }
-        assert!("partition:one".parse::<TargetArg>().is_err());
-        assert!("membership:leader".parse::<TargetArg>().is_ok());
-        let error = "membership:coordinator".parse::<TargetArg>().unwrap_err();
-        assert_eq!(error, "a membership may hit one,leader, not coordinator");
-        let error = "transfer:leader".parse::<TargetArg>().unwrap_err();
-        assert_eq!(error, "a transfer may hit one, not leader");
-
-        // Only the system can tell that `everyone` is not a service.
-        let error = drawn(json!({ "system": "raft", "targets": "kill:everyone" })).unwrap_err();
-        assert!(error.contains("majority"), "{error}");
     }
 }

@@ -2,26 +2,26 @@
 //! up, applies options such as `--nodes` and `--set`, and refuses those that it cannot have.
 //!
 //! A system is either built into this program, or described by a manifest. A manifest can have
-//! several named services, which are then its *stack*.
+//! several named services, which are then its *stack*. A service is *lasting* if it runs all the
+//! time, unlike a job that runs once during the start, such as a migration.
+
+mod validation;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_adapter::node_names;
-use tribunal_adapter::service::Placement;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_catalog::{SystemInfo, lookup};
 use tribunal_runtime::systems::Tuning;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::Time;
-use tribunal_workload::WORKLOADS;
 
+use self::validation::check_addresses;
 use super::UserOptions;
 use super::limits::CampaignLimits;
 use super::node_counts::NodesArg;
-use super::refusals::{first_given, require_whole_milliseconds};
 use super::types::{NetKind, SettingArg};
 use super::wider_contract::WiderContract;
 
@@ -32,7 +32,7 @@ pub struct SystemPlan {
     pub source: String,
     pub info: SystemInfo,
     pub bug: Option<String>,
-    /// The number of nodes that run all the time, in all services together.
+    /// The number of nodes in all lasting services together.
     pub nodes: u8,
     /// The value of `--net`: the way in which the harness gets between the nodes.
     pub net: NetKind,
@@ -122,17 +122,19 @@ impl SystemPlan {
         self.info.file().filter(|it| it.is_absolute())?.parent()
     }
 
-    /// Returns the system's services. A manifest with `[node]` and a built-in system have one
-    /// service.
+    /// Returns the stack, or else one service with all nodes. Unlike `info.stack()`, this has a
+    /// result for every system.
     pub fn services(&self) -> Stack {
         let named = self.info.stack().cloned();
         named.unwrap_or_else(|| Stack::of_nodes(self.name(), self.nodes))
     }
 
-    /// Returns the stack from which the nodes take their names, since the nodes of a stack are
-    /// named after their services. Returns `None` if the nodes are `n1`, `n2` and so on.
+    /// Returns the stack from which the nodes take their names, such as `db-1`. Returns `None` if
+    /// the nodes are `n1`, `n2` and so on. Unlike `info.stack()`, this gives the whole stack even
+    /// for a plan from `services_alone`.
     pub fn names(&self) -> Option<Arc<Stack>> {
-        self.info.manifest()?.says.stack().cloned()
+        let manifest_keys = &self.info.manifest()?.says;
+        manifest_keys.stack().cloned()
     }
 
     /// Stores the names of this system's nodes in a global, from which all messages and reports
@@ -141,8 +143,10 @@ impl SystemPlan {
         node_names::declare(self.names());
     }
 
-    /// Returns the number of nodes that get clients. These nodes have the lowest numbers.
+    /// Returns the number of nodes that get clients.
     pub fn client_nodes(&self) -> u8 {
+        // Nodes are numbered by the duty of their service, and `Clients` is the first duty. So the
+        // count up to and including that duty has only these nodes.
         self.services().count_through(Duty::Clients)
     }
 
@@ -153,7 +157,7 @@ impl SystemPlan {
         stack.map_or(NodesArg::Count(self.nodes), NodesArg::of_stack)
     }
 
-    /// Returns each service that runs all the time, with a plan for a system of only that service.
+    /// Returns each lasting service, with a plan for a system of only that service.
     pub fn services_alone(&self) -> Vec<(StackService, SystemPlan)> {
         let stack = self.services();
         let alone = |service: &StackService| {
@@ -202,10 +206,8 @@ impl SystemPlan {
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
             let bug = self.info.bug(name)?;
-            // A bug lists the means that can find it, such as `simulate` and `run`. The hint is
-            // printed only if `means` is among them, and then suggests `command`.
-            let (command, means) = ("run", "run");
-            lookup::print_bug_hint(command, &self.source, bug, means, bug.run_args);
+            // The first "run" is the command to suggest. The second asks if real runs find the bug.
+            lookup::print_bug_hint("run", &self.source, bug, "run", bug.run_args);
         }
         Ok(())
     }
@@ -222,91 +224,20 @@ impl SystemPlan {
         let limits = self.info.services().filter_map(|it| it.limits.settle);
         limits.map(|limit| limit.0).max()
     }
-
-    /// Refuses settings with which a cluster of this size would not start.
-    pub fn check_settings(&self) -> anyhow::Result<()> {
-        self.info.check_settings(self.nodes, &self.tuning())
-    }
-
-    /// Refuses times with which no node would start.
-    fn check_times(&self) -> anyhow::Result<()> {
-        require_whole_milliseconds("--election-timeout", self.election_timeout)?;
-        require_whole_milliseconds("--heartbeat", self.heartbeat)?;
-        require_whole_milliseconds("--disk-delay", self.disk_delay)?;
-        require_whole_milliseconds("--disk-jitter", self.disk_jitter)?;
-
-        let spans = self.tuning().spans();
-        spans.check().map_err(|why| {
-            let (heartbeat, election) = (Time(spans.heartbeat), Time(spans.election));
-            usage(format!(
-                "no node would start with --heartbeat {heartbeat} --election-timeout {election}: \
-                 {why}; try an election timeout of several heartbeats"
-            ))
-        })
-    }
-
-    /// Refuses options for nodes that only built-in systems have.
-    fn check_built_in_flags(&self) -> anyhow::Result<()> {
-        let given = first_given([
-            ("election-timeout", self.election_timeout.is_some()),
-            ("heartbeat", self.heartbeat.is_some()),
-            ("disk-delay", self.disk_delay.is_some()),
-            ("disk-jitter", self.disk_jitter.is_some()),
-            ("compact-after", self.compact_after.is_some()),
-            ("trace", self.trace),
-        ]);
-        // A system that has a file is not built in.
-        if let Some((file, flag)) = self.info.file().zip(given) {
-            let (name, file) = (&self.info.name, file.display());
-            refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
-        }
-        Ok(())
-    }
-
-    /// Describes the operations in the system's manifest that no workload uses.
-    pub fn unknown_operations(&self) -> Vec<String> {
-        let Some(manifest) = self.info.manifest() else {
-            return Vec::new();
-        };
-        let mut own_workloads = self.info.own_workloads.iter();
-        // The operations of a user's own workload can have any name.
-        if own_workloads.any(|workload| workload.has_own_operations()) {
-            return Vec::new();
-        }
-
-        let known = WORKLOADS.iter().flat_map(|workload| workload.operations);
-        let known: Vec<&str> = known.copied().collect();
-        let mut mistakes = Vec::new();
-        for operation in &manifest.says.operations {
-            if !known.contains(&operation.as_str()) {
-                let hint = suggest_operation(operation, &known);
-                let what = format!("no workload asks for the operation `{operation}`{hint}");
-                mistakes.push(manifest.mistake("operations", what));
-            }
-        }
-        mistakes
-    }
 }
 
-/// Returns whether a user's protocol has properties of its own, which can be checked only on
-/// traces.
+/// Returns whether the system is a user's protocol with properties of its own, which can be checked
+/// only on traces.
 fn needs_traces(info: &SystemInfo) -> bool {
-    let protocol = info.own_protocol().filter(|_| info.is_users_protocol());
-    protocol.is_some_and(|(protocol, _server)| !(protocol.own_properties)().is_empty())
+    // `own_protocol` finds any system that implements the trait `Protocol`, as some of Tribunal's
+    // do too.
+    let Some((protocol, _server)) = info.own_protocol() else {
+        return false;
+    };
+    info.is_users_protocol() && !(protocol.own_properties)().is_empty()
 }
 
-/// Returns a hint that names the known operation that was probably meant, or an empty string.
-fn suggest_operation(operation: &str, known: &[&str]) -> String {
-    // The initials of `compare-and-swap` are `cas`.
-    let words = operation.split(['-', '_']);
-    let initials: String = words.filter_map(|word| word.chars().next()).collect();
-    let short = known.iter().copied().find(|name| *name == initials);
-
-    let meant = short.or_else(|| did_you_mean(operation, known));
-    meant.map_or(String::new(), |name| format!("; did you mean `{name}`?"))
-}
-
-/// Returns the system with the requested nodes, and the number of those that run all the time.
+/// Returns the system with the requested nodes, and the number of nodes in its lasting services.
 fn choose_nodes(asked: Option<&NodesArg>, info: SystemInfo) -> anyhow::Result<(SystemInfo, u8)> {
     let (nodes, info) = match (asked, info.stack()) {
         (None, _) => (info.nodes, info),
@@ -324,42 +255,6 @@ fn choose_nodes(asked: Option<&NodesArg>, info: SystemInfo) -> anyhow::Result<(S
     };
     check_addresses(nodes, &info)?;
     Ok((info, nodes))
-}
-
-/// Refuses a number of nodes for which the manifest lacks names or addresses.
-fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
-    let Some(service) = info.client_service() else {
-        return Ok(());
-    };
-
-    let name = &info.name;
-    match service.placement {
-        Placement::Local(local) => {
-            if let Some(ports) = &local.program.localhost_ports
-                && ports.node_count() < nodes
-            {
-                let count = ports.node_count();
-                refuse!(
-                    "{name} has `localhost-ports` for {count} of {nodes} nodes; add more ports"
-                );
-            }
-
-            // The list `hosts` is optional, but if it is given, it must name every node.
-            let hosts = local.hosts.len();
-            if hosts > 0 && hosts < usize::from(nodes) {
-                refuse!(
-                    "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"
-                );
-            }
-        }
-        Placement::Remote(remote) => {
-            let addresses = remote.addresses.len();
-            if usize::from(nodes) != addresses {
-                refuse!("{name} has addresses for {addresses} nodes; leave out --nodes {nodes}");
-            }
-        }
-    }
-    Ok(())
 }
 
 fn in_milliseconds(time: Time) -> u64 {

@@ -11,7 +11,17 @@
 //! - the user's test suite (`SuiteCourse`), if it did not pass again after the heal;
 //! - the load (`LoadCourse`), if the run ended in an outage although all nodes were ready.
 //!
-//! A run that hung without any fault is its own control; see `find_faultless_hang`.
+//! A run without faults can end in an outage too. If all its nodes hung, it is its own control; see
+//! `find_faultless_hang`. After any other outage, a control can still show if the load is to blame.
+//!
+//! A `Course` has these signs of an outage:
+//!
+//! | sign | meaning |
+//! |---|---|
+//! | `lapse()` | some kind of operation failed for longer than the recovery limit |
+//! | `stuck` | the cluster did not serve again after the heal |
+//! | `survivors.missing` | the remaining nodes did not serve while a minority was down |
+//! | `unanswered` | the nodes that missed final reads; a `slow` one hung instead of refusing |
 
 use std::time::Duration;
 
@@ -109,7 +119,7 @@ impl Experiment {
         let start = record.timeline.time_of(Phase::Start..=Phase::Start);
         let start = start.map_or(Duration::ZERO, |it| it.end - it.start);
         // For a load, count only the burst of contention (`pressure`) here. `deadlines.control()`
-        // below is the time for the rest of it.
+        // below is the longest time for the rest of the load. For a suite, that time is a margin.
         let work = match (self, &record.tests) {
             (Experiment::Suite(suite), Some(tests)) => suite.time_of_executions(tests),
             _ => plan.load.pressure.0,
@@ -134,8 +144,6 @@ impl LoadCourse {
             return None;
         }
 
-        // `unanswered` lists the nodes that left final reads open. `slow` means that a node kept
-        // its clients waiting.
         Some(LoadCourse {
             successes: meter.phase(Phase::Load).counts.ok,
             writes: meter.load_writes,
@@ -158,10 +166,8 @@ impl SuiteCourse {
 }
 
 /// Finds a hang of all nodes in a run that had no fault and no scenario. Such a run needs no
-/// control, because it is one already. Returns the `Lapse`, which says what kind of operation
-/// failed for longer than the recovery limit.
+/// control, because it is one already.
 pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a Lapse> {
-    // These nodes kept their final reads waiting.
     let hung_nodes = course.unanswered.iter().flatten().filter(|it| it.slow);
     let has_all_hung = hung_nodes.count() == usize::from(plan.system.client_nodes());
     let is_untouched = course.faults.is_empty() && course.rounds.is_empty();
@@ -209,19 +215,16 @@ fn ends_in_outage(course: &Course) -> bool {
         return false;
     }
 
-    // Some kind of operation failed for longer than the recovery limit.
     if let Some(lapse) = course.lapse() {
-        // Suppose that a single node hung, and still did in the final reads. If there were no
-        // faults, the other nodes had the same load and served it. So the load is not the cause.
+        // Suppose that a single node hung until the end, in a run without faults. The other nodes
+        // had the same load and served it, so the run has already ruled the load out.
         let has_hung_alone =
             lapse.has_hung && missed_reads.iter().any(|it| Some(it.node) == lapse.node);
         let is_load_ruled_out = has_hung_alone && course.faults.is_empty();
         return !is_load_ruled_out;
     }
     let is_down_after_heal = course.stuck.is_some();
-    // `survivors` is the outcome of the scenario `minority-down`, in which the other nodes must
-    // serve.
     let survivors = course.survivors.as_ref();
-    let was_down_without_minority = survivors.is_some_and(|it| !it.missing.is_empty());
-    is_down_after_heal || was_down_without_minority
+    let have_survivors_failed = survivors.is_some_and(|it| !it.missing.is_empty());
+    is_down_after_heal || have_survivors_failed
 }

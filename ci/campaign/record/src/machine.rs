@@ -1,6 +1,17 @@
 //! Decides from samples whether the host gave the nodes and the harness enough processor and disk
-//! time. A missed deadline on an overloaded host proves nothing. Busy processors are no excuse if
-//! the run itself used half of all cores.
+//! time. A missed deadline on an overloaded host proves nothing.
+//!
+//! The host was overloaded during a wait if one of these causes took too much of that wait:
+//!
+//! | cause | threshold |
+//! |---|---|
+//! | the harness did not run at all | low: 10% of the wait, and 1 s |
+//! | one process was queued, and the processor was crowded | low |
+//! | one thread was queued | high: 50% of the wait, and 10 s |
+//! | the hypervisor kept the processors | high |
+//! | a thread waited for the disk | high |
+//!
+//! Queues are no excuse if the run itself used half of all cores.
 
 use std::fmt;
 use std::ops::Range;
@@ -8,20 +19,15 @@ use std::time::{Duration, Instant};
 
 use tribunal_terminal::units::HumanTime;
 
-/// A run waits for its system until a deadline, and a miss proves nothing if the host took too much
-/// of that wait. This share is too much if the harness was stalled for it, or a process lost it to
-/// a crowded processor.
-const SMALL_SHARE: f64 = 0.1;
+/// The share of a wait for the low threshold, and for the high one. The high threshold is for
+/// delays that a healthy run has too: a thread of a healthy etcd was queued for 29% of the time.
+const LOW_SHARE: f64 = 0.1;
+const HIGH_SHARE: f64 = 0.5;
 
-/// The share of a wait that makes its deadline meaningless, if a single thread waited that long for
-/// any reason.
-const LARGE_SHARE: f64 = 0.5;
-
-/// The shortest lost times that count, for the small and the large share. Samples are too coarse
-/// for shorter times. They also cover the work around a short wait, such as the start of a program,
-/// and they see a wait for the disk only at one instant.
-const SMALL_TIME_MIN: Duration = Duration::from_secs(1);
-const LARGE_TIME_MIN: Duration = Duration::from_secs(10);
+/// The least lost time for each threshold. Samples are too coarse for a short wait: they reach
+/// beyond it, into work such as the start of a program, and see the disk only at one instant.
+const LOW_TIME_MIN: Duration = Duration::from_secs(1);
+const HIGH_TIME_MIN: Duration = Duration::from_secs(10);
 
 /// The ratio of queued to running time from which the processor counts as crowded. On two cores, an
 /// etcd cluster has a ratio of 5 at a load average of 5, where it is healthy, and 30 at a load
@@ -80,41 +86,41 @@ impl MachineLog {
             return None;
         }
         let share = |part: Duration| part.div_duration_f64(length);
-        let is_small_share = |part| share(part) >= SMALL_SHARE && part >= SMALL_TIME_MIN;
-        let is_large_share = |part| share(part) >= LARGE_SHARE && part >= LARGE_TIME_MIN;
+        let reaches_low_threshold = |part| share(part) >= LOW_SHARE && part >= LOW_TIME_MIN;
+        let reaches_high_threshold = |part| share(part) >= HIGH_SHARE && part >= HIGH_TIME_MIN;
 
         let stalled = total(|it| it.stalled);
-        if is_small_share(stalled) {
+        if reaches_low_threshold(stalled) {
             return Some(Shortage::Stalled(stalled));
         }
 
-        // If the run itself used half of the cores, it has had its share of the host
-        // (`has_had_machine`). Its nodes may be spinning and crowding each other out, which is no
+        // Nodes that use half of the cores may be spinning and crowding each other out, which is no
         // shortage.
         let running = total(|it| it.threads.running);
-        let has_had_machine = share(running) >= self.cores as f64 / 2.0;
+        let has_used_half_of_cores = share(running) >= self.cores as f64 / 2.0;
         let factor = total(|it| it.threads.queued).div_duration_f64(running);
-        let is_crowded =
-            factor >= CROWDED_FACTOR && is_small_share(total(|it| it.threads.queued_process_max));
-        let has_starved_thread = is_large_share(total(|it| it.threads.queued_thread_max));
-        if (is_crowded || has_starved_thread) && !has_had_machine {
+        let is_crowded = factor >= CROWDED_FACTOR
+            && reaches_low_threshold(total(|it| it.threads.queued_process_max));
+        let has_starved_thread = reaches_high_threshold(total(|it| it.threads.queued_thread_max));
+        if (is_crowded || has_starved_thread) && !has_used_half_of_cores {
             return Some(Shortage::Processor(1.0 + factor));
         }
 
         let stolen = total(|it| it.threads.stolen);
-        if is_large_share(stolen) {
+        if reaches_high_threshold(stolen) {
             return Some(Shortage::Stolen(stolen));
         }
 
         let disk = total(MachineSample::time_at_disk);
-        if is_large_share(disk) {
+        if reaches_high_threshold(disk) {
             return Some(Shortage::Disk(disk));
         }
         None
     }
 
-    /// Returns the time between these instants that even the most delayed thread had. Counts only
-    /// samples that lie wholly within them.
+    /// Returns how much of this time even the most delayed thread could use. After an overload, a
+    /// run waits on until the nodes have had enough such time. The result must not be too high, so
+    /// a sample that reaches beyond these instants does not count.
     pub fn time_given(&self, time: &Range<Instant>) -> Duration {
         let is_within =
             |it: &&MachineSample| time.start <= it.time.start && it.time.end <= time.end;

@@ -5,33 +5,21 @@
 //! and the active faults, and to `record_at_node`, which counts it for the node that it was sent
 //! to. The main phases are the load, with its faults, and the final reads after it.
 //!
-//! The meter also tracks *outages*: times in which clients tried and no operation succeeded. It has
-//! one `OutageLog` for the whole cluster, one for reads and one for writes. Their methods are:
-//!
-//! - `record_ok`: an operation succeeded, which ends an outage.
-//! - `record_failure`: an operation failed, so the outage has lasted until its completion.
-//! - `record_request`: a client tried, but the result says nothing about the cluster.
-//! - `record_wait`: an operation was open from its invocation until now.
-//!
-//! The last one is for operations that hang. Say that writes succeed at 1.0 s and at 1.6 s, and
-//! nothing completes in between. Perhaps no client tried. But then a write that was sent at 1.1 s
-//! times out. So a client was waiting from 1.1 s to 1.6 s, and that was an outage after all. Such a
-//! late discovery counts only towards the length of the longest outage.
+//! The module `outages` tracks the times in which clients tried and no operation succeeded.
+
+mod outages;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use tribunal_histories::Value;
-use tribunal_nemesis::FaultReport;
-use tribunal_report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
-use tribunal_report::outages::{OUTAGE_MIN, OutageLog};
+use tribunal_report::counts::{Availability, ByOperation, Latencies, OpCounts};
+use tribunal_report::outages::OutageLog;
 use tribunal_report::phase::Phase;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
 use super::errors::{CommonError, ErrorTally};
-use super::fault_times::fault_window;
 use super::followers::LastResponses;
 
 /// Operations are counted under each *condition* that held at their invocation. A condition is the
@@ -41,25 +29,25 @@ pub const NO_FAULT: &str = "no fault";
 /// The upper bound of the latency histogram, in microseconds. Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
 
-/// The shortest latency at which an error counts as a timeout. A quicker error is a refusal or a
-/// broken connection, since timeouts are hardly ever set lower.
+/// The shortest latency at which an error counts as a timeout. A quicker error comes from the node
+/// or from a broken connection, since timeouts are hardly ever set lower.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
-/// Refusals are usual if more than one in this many requests is refused. A sharded system exceeds
-/// that share: even if three of four nodes have each key, a quarter of the requests go to a node
-/// without it.
+/// Nodes usually turn clients away if they fail more than one in this many requests. A sharded
+/// system exceeds that share: even if three of four nodes have each key, a quarter of the requests
+/// go to a node without it.
 const REFUSALS_DIVISOR: u64 = 5;
 
 /// The outcomes of the operations in one phase, or under one condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
     pub counts: OpCounts,
-    /// The same, without the operations that a healthy system may refuse.
+    /// The counts without the `refusable` operations; see `OpSample`.
     unrefusable: OpCounts,
 }
 
 impl PhaseCounts {
-    /// Returns the successful share of the operations that a healthy system would not refuse.
+    /// Returns the successful share of the operations that a healthy system would always carry out.
     pub fn availability(self) -> Option<f64> {
         let total = self.unrefusable.total();
         if total == 0 {
@@ -86,7 +74,7 @@ struct OpStats {
 /// The responses to the operations that were sent to a node.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOutcomes {
-    /// The number of results, and of refusals that the workload expects, such as that of a lock.
+    /// The number of results, and of failures that the workload expects, as when a lock is taken.
     pub successes: u64,
     /// The number of other definite failures. An unknown outcome counts as neither.
     pub errors: u64,
@@ -115,6 +103,7 @@ pub struct LoadMeter {
     /// commands, or with nodes that it has not started yet. Like a fault, such a time explains an
     /// outage.
     pub interventions: Vec<Range<Duration>>,
+    /// The outages of the whole cluster.
     outages: OutageLog,
     /// The outages of reads. This field and the next two count only the successes and failures of
     /// the load.
@@ -152,7 +141,7 @@ impl LoadMeter {
         self.all.add(sample.completion);
         self.timeouts += u64::from(sample.is_timeout());
 
-        // The flag for the first fault is in `last_responses`, which uses it too.
+        // `last_responses` has to know about the first fault too, so both share its flag.
         self.last_responses.has_had_fault |= sample.conditions != [NO_FAULT];
         let is_before_faults = !self.last_responses.has_had_fault && sample.phase <= Phase::Load;
         if is_before_faults && !sample.refusable {
@@ -190,72 +179,6 @@ impl LoadMeter {
         self.update_read_or_write_outages(sample);
     }
 
-    fn update_cluster_outages(&mut self, sample: &OpSample<'_>) {
-        let invoked = sample.at.saturating_sub(sample.latency);
-        // An operation that hung through an outage can lengthen the longest one, but opens none.
-        if sample.phase != Phase::FinalReads {
-            self.outages.record_wait(invoked);
-        }
-        if let Completion::Ok(_) = sample.completion {
-            self.first_ok.get_or_insert(sample.at);
-            self.outages.record_ok(invoked, sample.at);
-            return;
-        }
-
-        // In the final reads, only failing nodes are asked again, so a failure says nothing about
-        // the cluster.
-        if sample.phase == Phase::FinalReads {
-            return;
-        }
-        // Outside the load, an unsuccessful operation that a healthy system may refuse only shows
-        // that a client tried. During the load it counts as a failure, since a cluster that refuses
-        // everything does not serve.
-        if sample.refusable && sample.phase != Phase::Load {
-            self.outages.record_request(invoked);
-        } else {
-            self.outages.record_failure(invoked, sample.at);
-        }
-    }
-
-    /// Reads and writes have their own logs, because one of them may be down for long while the
-    /// other works.
-    fn update_read_or_write_outages(&mut self, sample: &OpSample<'_>) {
-        let outages = if sample.is_write {
-            &mut self.write_outages
-        } else {
-            &mut self.read_outages
-        };
-        let invoked = sample.at.saturating_sub(sample.latency);
-
-        // An operation of the load may end in a later phase, so this comes before the check of the
-        // phase.
-        outages.record_wait(invoked);
-        if sample.phase != Phase::Load {
-            return;
-        }
-
-        if let Completion::Ok(_) = sample.completion {
-            outages.record_ok(invoked, sample.at);
-            self.load_writes += u64::from(sample.is_write);
-        } else if !sample.refusable {
-            // Unlike in `update_cluster_outages`, a refusable failure does not count. A failed
-            // `cas` does not show that writes are down.
-            outages.record_failure(invoked, sample.at);
-        }
-    }
-
-    /// Records that the clients have not been sending requests, so that the pause is not counted as
-    /// an outage.
-    pub fn note_pause(&mut self) {
-        for outages in [
-            &mut self.outages,
-            &mut self.read_outages,
-            &mut self.write_outages,
-        ] {
-            outages.end_at_last_failure();
-        }
-    }
-
     /// Returns the most frequent error of the operations with this name.
     pub fn common_error(&self, f: &str) -> Option<CommonError> {
         self.by_f.get(f)?.errors.most_frequent().cloned()
@@ -268,36 +191,8 @@ impl LoadMeter {
         Duration::from_micros(medians.max().unwrap_or(0))
     }
 
-    /// Returns the longest outage, including one that has not ended.
-    pub fn longest_without_ok(&self) -> Duration {
-        self.outages.longest()
-    }
-
-    /// Adds the longest outage during each effective fault to its evidence.
-    pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
-        for report in reports.iter_mut().filter(|report| report.effective) {
-            let window = fault_window(report);
-            let outage = self.outages.longest_during(window.start, window.end);
-            let outage = Value::Int(outage.as_millis() as i64);
-            report.evidence.facts.insert(OUTAGE.to_owned(), outage);
-        }
-    }
-
-    /// Returns the outages of a load that lasts until now, cut to the span of the load.
-    pub fn outages_in(&self, load: Range<Duration>) -> Vec<Range<Duration>> {
-        let ended = self.outages.ended().iter().copied();
-        // The time since the last success is an outage too, if it is long enough.
-        let open = (self.outages.open_since().unwrap_or(load.start), load.end);
-
-        let all = ended.chain([open]);
-        let within = all.map(|(since, until)| since.max(load.start)..until.min(load.end));
-        within
-            .filter(|outage| outage.start + OUTAGE_MIN <= outage.end)
-            .collect()
-    }
-
-    /// Counts the outcome of an operation that was sent to a node. `is_answer` is also true for a
-    /// refusal that the workload expects.
+    /// Counts the outcome of an operation that was sent to a node. `is_answer` is true for a
+    /// result, and for a failure that the workload expects.
     pub fn record_at_node(&mut self, node: NodeNumber, completion: &Completion, is_answer: bool) {
         self.last_responses.record(node, completion, is_answer);
         let outcomes = self.by_node.entry(node).or_default();
@@ -309,7 +204,8 @@ impl LoadMeter {
         }
     }
 
-    /// Returns whether nodes refused many requests without any fault, as shards and standbys do.
+    /// Returns whether nodes turned many clients away without any fault, as shards and standbys do.
+    /// A `refusable` operation fails because of the data, and so does not count here.
     pub fn are_refusals_usual(&self) -> bool {
         REFUSALS_DIVISOR * self.before_faults.fail > self.before_faults.total()
     }
@@ -360,6 +256,8 @@ impl LoadMeter {
 
 #[cfg(test)]
 mod tests {
+    use tribunal_histories::Value;
+
     use super::*;
 
     fn count(meter: &mut LoadMeter, at_ms: u64, completion: Completion) {

@@ -27,7 +27,8 @@ const OPERATIONS_MAX: usize = 400;
 /// The results of the operations so far.
 #[derive(Default)]
 struct OperationTally {
-    /// The kinds that must still take effect, and those that have.
+    /// The kinds that must still take effect, or else the check fails. For a built-in workload,
+    /// these are all its kinds at first. A user's own operation joins once a client has sent it.
     missing: BTreeSet<String>,
     succeeded: BTreeSet<String>,
     /// All values that clients have sent.
@@ -38,13 +39,15 @@ struct OperationTally {
 impl OperationTally {
     /// Returns whether the check has passed after `count` operations.
     fn is_complete(&self, count: usize, run: &RunState) -> bool {
-        // The clients need not use every operation that a user's model defines. So only those that
-        // they have sent are `missing`. Keep going until all have succeeded, but accept fewer once
-        // `OPERATIONS_MAX` is reached.
-        let kinds_in_users_model = run.entry.own.map_or(0, |own| own.operations().len());
-        let has_seen_all_kinds = self.succeeded.len() >= kinds_in_users_model;
-        let is_enough = (count >= OPERATIONS_MIN && has_seen_all_kinds) || count == OPERATIONS_MAX;
-        is_enough && self.missing.is_empty()
+        if !self.missing.is_empty() {
+            return false;
+        }
+        // A user's model may define operations that the clients send seldom or never. Wait for
+        // those too, but do without them at the end.
+        let users_programs = run.entry.own;
+        let kinds_in_model = users_programs.map_or(0, |programs| programs.operations().len());
+        let has_covered_model = self.succeeded.len() >= kinds_in_model;
+        (count >= OPERATIONS_MIN && has_covered_model) || count == OPERATIONS_MAX
     }
 
     /// Returns an *eventual read* that has not succeeded yet: a read that may be stale, but must be
@@ -62,7 +65,7 @@ impl OperationTally {
     fn add(&mut self, run: &RunState, invocation: &Invocation, node: Node, done: &Completion) {
         let f = &invocation.f;
         collect_values(&mut self.written, &invocation.value);
-        // The user's own operations become due once a client has sent them.
+        // `run.entry` describes the workload, as `plan.load.workload` does.
         if run.entry.has_own_operations() && !self.succeeded.contains(f) {
             self.missing.insert(f.clone());
         }
@@ -117,12 +120,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
     // With `large-values = true`, the driver gets some numbers padded to long texts.
     // `texts.doubt()` is a warning if operations with such a text have only failed.
     let mut texts = TextTally::new(plan.load.sizes, plan.seed);
-    // There is one client for each node. `run.client(index)` connects to the node with that index,
-    // from 0.
+    // Begin with one client at each node. `run.client(index)` connects to the node with that index,
+    // from 0, and wraps around after the last node.
     let node_indices = 0..run.client_plans().len();
     let mut clients: Vec<_> = node_indices.map(|index| run.client(index)).collect();
 
     for count in 0..=OPERATIONS_MAX {
+        // The user's model or clients are separate programs, which may fail at any operation.
         plan.load.check_own_programs()?;
         if tally.is_complete(count, run) {
             let all = joined(&tally.succeeded, ", ");
@@ -148,19 +152,11 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
 
         tally.add(run, &invocation, client.node(), &done);
         texts.add(&invocation, &done);
-        match &done {
-            Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
-            // The client's process may still be waiting, so a new one takes over.
-            Completion::Info(_) => clients[index] = run.client(index),
-            // A follower may refuse everything, so this client moves on to the next node. Leaving
-            // the work to the leader's own client would not do: its worker may be one that only
-            // reads.
-            Completion::Fail(_) if may_be_follower(run, client.node()) => {
-                // Nodes count from 1, and indices from 0.
-                let next_node_index = usize::from(client.node());
-                clients[index] = run.client(next_node_index);
-            }
-            Completion::Fail(_) | Completion::Refused(_) => {}
+        if let Completion::Ok(read) = &done {
+            tally.check_values(plan, &invocation.f, client.node(), read)?;
+        }
+        if let Some(node_index) = find_replacement(run, index, client.node(), &done) {
+            clients[index] = run.client(node_index);
         }
     }
 
@@ -172,6 +168,20 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
     refuse!(
         "no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}{doubt}"
     )
+}
+
+/// Decides if a new client replaces the one at `index`, whose operation at `node` has ended.
+/// Returns the index of the node for the new client.
+fn find_replacement(run: &RunState, index: usize, node: Node, done: &Completion) -> Option<usize> {
+    match done {
+        // As in Jepsen, a client whose operation may still be open cannot send another.
+        Completion::Info(_) => Some(index),
+        // A follower may refuse everything, so move on to the next node. Leaving the work to the
+        // leader's own client would not do: its worker may be one that only reads. Nodes count
+        // from 1, so a node's number is the index of the next.
+        Completion::Fail(_) if may_be_follower(run, node) => Some(usize::from(node)),
+        Completion::Ok(_) | Completion::Fail(_) | Completion::Refused(_) => None,
+    }
 }
 
 /// Returns whether a node has never served an operation, or its latest responses are a follower's.

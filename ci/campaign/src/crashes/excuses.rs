@@ -14,14 +14,14 @@
 //!   that was never synced. The control is then a violation of its own.
 //! - If the control decides nothing, the verdict is unknown.
 //!
-//! For the unfinished start, the control is the data folder from before the first start. No crash
-//! of the workload leaves that disk, so a failure there is no violation, and the verdict is
-//! unknown.
+//! For the unfinished start, the control is the empty data folder from before the first start. That
+//! folder lacks the system's set-up, and no crash of the workload leaves it. So a failure there is
+//! no violation, and the verdict is unknown.
 
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording};
 
-use super::case::{CrashCase, Violation};
+use super::case::{CrashCase, Standing, Violation};
 use super::report::CrashReport;
 use super::scenario::Scenario;
 
@@ -39,7 +39,7 @@ impl Excuse {
     /// damage. A `Scenario` is a first crash, and perhaps a second during the recovery from it.
     pub fn control(self, run: &Recording, scenario: &Scenario) -> Scenario {
         match self {
-            // A crash before call 0 leaves the disk as it was before the first start.
+            // Express the empty folder as a crash before call 0.
             Excuse::NothingAcknowledged => Scenario::of(CrashState::with_nothing_lost(0)),
             Excuse::Zeros => without_zeros(run, scenario),
         }
@@ -66,27 +66,34 @@ impl Excuse {
 }
 
 /// Returns the same crashes with the data in place of the zeros, as far as that is possible.
+///
+/// A second crash interrupts a recovery, which was recorded on the files that the first crash left.
+/// So those files must stay as they are:
+///
+/// | crashes | the control removes the zeros of |
+/// |---|---|
+/// | one | that crash |
+/// | two, and the files of the first have zeros | only the second |
+/// | two, and the files of the first have none | both |
 fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
     let first_without_zeros = run.without_zeros(&scenario.first);
     let Some((recovery, second)) = &scenario.second else {
         return Scenario::of(first_without_zeros);
     };
 
-    // The second crash interrupts a recovery, which was recorded on the files that the first crash
-    // left. So those files must stay as they are. If they have zeros, the control keeps them, and
-    // removes only the zeros of the second crash.
     let files = |crash| run.disk_after(crash).fingerprints(&run.folders);
-    let has_zeros = scenario.first.model == DiskModel::Zeros
+    let first_leaves_zeros = scenario.first.model == DiskModel::Zeros
         && files(&first_without_zeros) != files(&scenario.first);
+    // In the last row, the first crash keeps its files, but loses any label `DiskModel::Zeros`.
+    // With that label, a refusal on the control would claim the same excuse again, instead of
+    // counting.
+    let first = if first_leaves_zeros {
+        scenario.first.clone()
+    } else {
+        first_without_zeros
+    };
     Scenario {
-        // The first crash can be marked `Zeros` although its files have none. The version without
-        // that mark then has the same files, so take it. With the mark, a refusal on the control
-        // would claim the same excuse again, and so would not count.
-        first: if has_zeros {
-            scenario.first.clone()
-        } else {
-            first_without_zeros
-        },
+        first,
         second: Some((recovery.clone(), recovery.without_zeros(second))),
     }
 }
@@ -100,13 +107,13 @@ impl CrashReport {
         has_served: bool,
         violation_on_control: Option<CrashCase>,
     ) {
-        // The claimed excuse is the one that could apply. `refusal.excuse` is set once it is
-        // proved.
         let excuse = refusal.claimed_excuse();
         let is_proved = match (excuse, violation_on_control) {
             // A disk without zeros is an ordinary disk, so its violation is reported in place of
             // the refusal.
-            (Excuse::Zeros, Some(violation)) if violation.is_counted => return self.add(violation),
+            (Excuse::Zeros, Some(violation)) if violation.standing() == Standing::Counted => {
+                return self.add(violation);
+            }
             (_, violation) => has_served && violation.is_none(),
         };
 
@@ -120,11 +127,14 @@ impl CrashReport {
     /// Adds the violation that `tribunal replay` has found on a saved disk. `kept` is the case that
     /// was saved with it. Its control was not saved, so a replay cannot prove a new excuse.
     pub fn add_replayed(&mut self, mut kept: CrashCase, violation: Violation) {
+        // A wrong response makes the case count, and another refusal takes its proof away.
         kept.replace_violation(violation);
-        if kept.is_counted || kept.excuse.is_some() {
-            return self.add(kept);
+        match kept.standing() {
+            Standing::Counted | Standing::Proved(_) => self.add(kept),
+            Standing::Claimed => {
+                self.add_unproved(kept, "only `crashes` can try the disk without that damage");
+            }
         }
-        self.add_unproved(kept, "only `crashes` can try the disk without that damage");
     }
 
     /// Adds a refusal whose excuse is neither proved nor refuted. The verdict can then not be

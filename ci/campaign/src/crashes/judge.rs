@@ -5,28 +5,23 @@
 //! checker checks the whole. A lost write then shows up as a stale read. Nodes that do not serve at
 //! all are a violation too.
 //!
-//! `CrashReport::judge` takes these steps, and stops at the first violation:
+//! These steps stop at the first violation:
 //!
-//! 1. `judge_answers` checks the responses, first with a built-in checker (`run_checker`), and then
-//!    with the user's own checker, if there is one (`run_own_check`).
+//! 1. `judge_answers` checks the responses, first with a built-in checker (the module `checker`),
+//!    and then with the user's own checker, if there is one.
 //! 2. `judge_failure` looks at why the nodes did not serve, if they did not.
 //!
 //! A step may be unable to decide. It then records its reason, a *doubt*, in the report's field
 //! `unknown`, which makes the verdict unknown.
 
-use tribunal_checker::Verdict;
-use tribunal_checker::checkers::Checker;
-use tribunal_checker::total_queue::{self, DEQUEUE};
-use tribunal_histories::{Event, History, Kind};
+mod checker;
+
+use tribunal_histories::{Event, History};
+use tribunal_judge::own_check;
 use tribunal_judge::time_limit::are_checkers_stopped;
-use tribunal_judge::{history, large_values, own_check};
 use tribunal_plan::Plan;
-use tribunal_report::counterexample::Anomalies;
-use tribunal_report::diagnosis;
 use tribunal_report::failure::Failure;
 use tribunal_terminal::exit::Conclusion;
-use tribunal_terminal::output;
-use tribunal_workload::Judge;
 
 use super::case::{CrashCase, Violation};
 use super::histories::history_across;
@@ -34,54 +29,6 @@ use super::recorded_run::RecordedRun;
 use super::report::CrashReport;
 use super::scenario::Scenario;
 use super::trial::{Restart, RestartFailure};
-
-/// Chooses a checker under which a read must see all acknowledged writes. Under a weak isolation
-/// level, a lost commit would pass as a stale read, so such a level is raised. Returns `None` if no
-/// built-in checker checks the workload's history.
-///
-/// A `Judge` says how a workload is checked. `plan.checks.judge` is the one that the user chose.
-fn checker_against_stale_reads(plan: &Plan) -> Option<Checker> {
-    // Keep a register model that is weaker than linearizability. Only `regular` and `safe` get this
-    // far, and both forbid stale reads. `crashes` has refused the others at its start.
-    if let Judge::History(checker @ Checker::Weaker { .. }) = plan.checks.judge {
-        return Some(checker);
-    }
-
-    // For transactions, use strict serializability if the system promises it. With one client,
-    // transactions never overlap, so any system can meet it. Otherwise use strong snapshot
-    // isolation, which also forbids stale reads.
-    let default = plan.load.workload.judge_of_run();
-    let strict = default.at_level("strict-serializable");
-    let can_be_strict = plan.checks.judge == strict || plan.load.concurrency == 1;
-    let raised = match default {
-        Judge::History(Checker::Level(_)) if can_be_strict => strict,
-        Judge::History(Checker::Level(_)) => default.at_level("strong-snapshot-isolation"),
-        _ => default,
-    };
-    match raised {
-        Judge::History(checker) => Some(checker),
-        Judge::Detection | Judge::OwnCheck | Judge::Tests | Judge::Properties => None,
-    }
-}
-
-/// Returns whether the crash explains all elements that are missing from the emptied queues. A
-/// correct queue removes an element before it responds. If the crash comes in between, the element
-/// is gone, although no client has received it. A dequeue that lost its response in any other way
-/// leaves a doubt.
-fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
-    // The checker excuses one missing element for each dequeue of unknown outcome. A dequeue that
-    // the crash cut off has no completion at all, while the others have ended as `info`. Mark those
-    // others as failed. If the history is still not invalid, the crash is excuse enough.
-    let mut only_crash_excuses = history.clone();
-    for event in &mut only_crash_excuses.events {
-        if event.f == DEQUEUE && event.kind == Kind::Info {
-            event.kind = Kind::Fail;
-        }
-    }
-
-    let verdict = total_queue::check(&only_crash_excuses)?.verdict;
-    Ok(!matches!(verdict, Verdict::Invalid(_)))
-}
 
 impl RecordedRun {
     /// Returns a *case*, a violation together with its cause, if the restart has one. `scenario`
@@ -132,13 +79,14 @@ impl CrashReport {
         } = restart.failure.as_ref()?;
 
         // The harness blocks io_uring and asynchronous I/O, because it cannot record their writes.
-        // `refusal` is a note that a node has asked for them, which may be why it did not serve.
-        // But if the report has this note already, the node also asked while the workload was
-        // recorded. It served then, so it can do without these calls.
-        if let Some(refusal) = restart.refusal
-            && !self.notes.iter().any(|note| note == refusal)
+        // The note says that a node has asked for them, which may be why it did not serve. But if
+        // the report has this note already, the node also asked while the workload was recorded. It
+        // served then, so it can do without these calls.
+        if let Some(blocked_calls) = restart.refusal
+            && !self.notes.iter().any(|note| note == blocked_calls)
         {
-            self.unknown = Some(format!("{refusal}. After that, {why}"));
+            // Unlike `add_doubt`, this replaces any earlier doubt.
+            self.unknown = Some(format!("{blocked_calls}. After that, {why}"));
             return None;
         }
 
@@ -160,6 +108,7 @@ impl CrashReport {
             kind: Some(kind.clone()),
             says,
             is_after_second_kill,
+            // The wait was shorter than the system's limit, so the violation needs confirming.
             is_early_timeout: *is_early_timeout,
             ..Violation::default()
         })
@@ -219,62 +168,5 @@ impl CrashReport {
         if self.unknown.is_none() && !are_checkers_stopped() {
             self.unknown = reason;
         }
-    }
-
-    /// Runs the workload's built-in checker on a history.
-    fn run_checker(
-        &mut self,
-        plan: &Plan,
-        combined: &History,
-        has_final_reads: bool,
-    ) -> anyhow::Result<Option<Violation>> {
-        let Some(checker) = checker_against_stale_reads(plan) else {
-            return Ok(None);
-        };
-        // Keep the history's own meaning of nil, and leave the algorithm to the checker.
-        let (meaning_of_nil, algorithm) = (None, None);
-        let judged = checker.judge(combined, meaning_of_nil, algorithm, plan.checks.limits());
-        // The checker may have called the user's model. Report a mistake of that program first.
-        plan.load.check_own_programs()?;
-        let judged = judged.map_err(|error| history::misfit_error(&error, combined))?;
-
-        let context = diagnosis::Context {
-            ends_at_rest: has_final_reads,
-            ..diagnosis::Context::NONE
-        };
-        let (kind, says, anomalies) = match diagnosis::diagnose(combined, &judged, context) {
-            Some(found) => (
-                Some(found.headline.kind),
-                found.headline.text,
-                found.anomalies,
-            ),
-            None => (None, judged.about.clone(), Anomalies::default()),
-        };
-
-        // An unknown verdict is a doubt, with two exceptions. Without final reads it is expected,
-        // and the same operations are checked again after the restarts, with such reads. And a
-        // queue may lack elements only because of the crash.
-        let is_undecided = judged.reason.is_some();
-        let is_queue = matches!(checker, Checker::Drained | Checker::Delivered(_));
-        if is_undecided && has_final_reads {
-            let is_explained = is_queue && does_crash_explain_missing(combined)?;
-            if !is_explained {
-                self.add_doubt(judged.reason);
-            }
-        }
-
-        Ok(judged.witness.map(|(witness, shown)| Violation {
-            kind,
-            says,
-            witness: Some(witness),
-            broken_keys: judged.broken,
-            large_values: large_values::first_remark(&anomalies, combined, plan),
-            shown: if anomalies.are_complete {
-                anomalies.show("", output::Detail::Summary, output::width())
-            } else {
-                shown
-            },
-            ..Violation::default()
-        }))
     }
 }

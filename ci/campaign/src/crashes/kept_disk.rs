@@ -1,4 +1,16 @@
-//! Saves the disk of a violation, so that `replay` and the user can start the nodes on it.
+//! Saves the *disk* of each violation that `tribunal crashes` has found: the nodes' files after the
+//! simulated crash. `tribunal replay` and the user can then start the nodes on it.
+//!
+//! ```text
+//! disk-1/
+//!   crash.json       the *case*: the violation, and the crash that caused it
+//!   workload.jsonl   the history up to the crash
+//!   options.toml     the options of the run
+//!   nodes/1/data/    the files of each node
+//!   start-n1.sh      starts that node on a copy of its files
+//! ```
+//!
+//! The methods belong to `TrialCluster`, the cluster on which the disks were tried.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,21 +34,24 @@ use super::trial::{Request, TrialCluster, data_folders};
 /// The name of the file that describes a kept disk.
 pub const KEPT: &str = "crash.json";
 
-/// The names of the files with the operations up to the end of a run or up to a crash, and with the
-/// options of a kept disk. Under the usual names, other commands would check them without the
-/// crash.
+/// The file with the history up to a crash, or up to the end of the recorded workload. Under the
+/// usual name `history.jsonl`, `tribunal verify` would check it without the crash.
 pub const WORKLOAD: &str = "workload.jsonl";
+
+/// The file with the options. Under the usual name `campaign.toml`, the folder would pass for that
+/// of an ordinary run.
 pub const OPTIONS: &str = "options.toml";
 
 /// The contents of `crash.json`.
 #[derive(Serialize, Deserialize)]
 pub struct KeptDisk {
     pub case: CrashCase,
-    /// The disk model that the user asked for.
+    /// The disk model that the user asked for, which a replay uses again. The case has only the
+    /// least model that allows its losses.
     pub asked: DiskModel,
     /// The folder of the run.
     pub run: PathBuf,
-    /// The requests that are sent after each restart.
+    /// The writes and reads with which the harness tests the nodes after each restart.
     pub requests: Vec<Request>,
     /// The owners of files in containers, by their paths in this folder. On disk, the user owns all
     /// files.
@@ -45,6 +60,7 @@ pub struct KeptDisk {
 }
 
 impl TrialCluster {
+    /// Saves the disk of each case in the report, and notes its folder in the case.
     pub async fn keep_cases(
         &self,
         run: &RecordedRun,
@@ -56,9 +72,10 @@ impl TrialCluster {
 
         let plans = self.prepare_for_scripts().await?;
         for (case, number) in report.cases.iter_mut().zip(1..) {
-            // Take the crashes that led to the disk, and the history up to the first of them.
-            let (scenario, before) = case.origin.take().expect("the search found this case");
-            let image = scenario.disk(&run.recording);
+            // `origin` has the one or two crashes that led to the disk, and the history before
+            // them.
+            let (crashes, before) = case.origin.take().expect("the search found this case");
+            let image = crashes.disk(&run.recording);
             case.kept = Some(self.keep(number, case, &image, &before, &plans)?);
         }
         Ok(())
@@ -111,10 +128,12 @@ impl TrialCluster {
         write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
         write(&folder.join(OPTIONS), &self.plan.to_toml(&folder)?)?;
 
-        // A container starts only within a run.
-        for (plan, copy) in plans.iter().zip(&copies).filter(|_| !has_containers) {
-            let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
-            write(&file, &start_script(&*run.system, plan, copy))?;
+        // A container starts only within a run, so it gets no script.
+        if !has_containers {
+            for (plan, copy) in plans.iter().zip(&copies) {
+                let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
+                write(&file, &start_script(&*run.system, plan, copy))?;
+            }
         }
         Ok(self.folder.shown().join(name))
     }

@@ -9,68 +9,40 @@
 //! 1. One disk for each crash point.
 //! 2. Then, in turns, further disks of those points, and second crashes during the recovery from a
 //!    first. A `Scenario` here is such a first crash, with or without a second.
-//! 3. At any time and before all else, a *control*. A node may refuse to start on purpose, for
-//!    example on a log that ends in zeros. The control is the same disk without that damage. If the
-//!    node serves there, its refusal is [excused](super::excuses). Controls are tried even after
-//!    the time is up.
+//! 3. At any time and before all else, a *control*. A node may refuse to start on purpose: on a log
+//!    that ends in zeros, or after a crash of its very first start. The control is the same disk
+//!    without the zeros, or an empty folder. If the node serves there, its refusal is
+//!    [excused](super::excuses). Controls are tried even after the time is up.
 //!
 //! Crashes that leave the same disk share one restart, but each is checked against its own history:
 //! a disk without `x = 1` is right before that write was acknowledged, and wrong after it.
 //!
-//! A violation becomes a `CrashCase` in the report. It `is_counted` unless it is a refusal that may
-//! be excused. After the search, each counted case is *confirmed* by another try, so the search
-//! leaves time for that.
+//! The module `time_limit` decides when the search ends, and `summary` completes its report.
+
+mod summary;
+mod time_limit;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage};
-use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::with_commas;
 
+pub use self::time_limit::SearchTimes;
 use super::case::CrashCase;
 use super::excuses::Excuse;
 use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
 use super::recoveries::{Recoveries, RecoveryJob};
-use super::report::{CrashReport, ServiceCoverage};
+use super::report::CrashReport;
 use super::scenario::Scenario;
 use super::status::print_above;
-use super::trial::{
-    RecordedRecovery, Restart, TrialDisk, UNHURRIED_WAIT_FACTOR, WAIT_FACTOR, WAIT_MIN,
-};
-use super::untried::Untried;
+use super::trial::{RecordedRecovery, Restart, TrialDisk, UNHURRIED_WAIT_FACTOR};
 
 const UNRECORDED_RECOVERY: &str =
     "a recovery was not crashed, because it could not be recorded completely";
-
-/// The time limit for counting the crashes that are left. A plan can have millions.
-const COUNTING_TIME: Duration = Duration::from_millis(300);
-
-/// The number of starts to reserve for confirming a case. That tries the crash with and without its
-/// losses, and starts the nodes twice on each disk. The other four are a margin.
-const STARTS_TO_CONFIRM: u32 = 8;
-
-/// The number of starts to reserve for one more refusal and its control. Each of their disks may
-/// need two starts.
-const STARTS_TO_PROVE: u32 = 4;
-
-/// The times by which a search decides when to end.
-pub struct SearchTimes {
-    /// The start of the command.
-    pub began: Instant,
-    /// The time after which the search ends, if it has found a violation or begun each crash point.
-    /// Zero under `--one-round`.
-    pub enough: Duration,
-    /// The end of `--for`, if it was given.
-    pub deadline: Option<Instant>,
-    /// The time that the nodes have needed to start so far.
-    pub start: Duration,
-    /// The system's time limit for a restart.
-    pub restart_limit: Duration,
-}
 
 /// The next piece of work for one cluster.
 pub enum Job {
@@ -209,8 +181,8 @@ impl<'a> Search<'a> {
             let scenario = excuse.control(&self.run.recording, refused);
 
             let mut disk = self.run.trial_disk(&scenario);
-            // If the nodes refused only at their second start on the disk, the control needs one
-            // too.
+            // Some damage shows only when the nodes are killed after their restart, and start again
+            // on the same disk. If they refused only then, the control needs that second start too.
             disk.starts_twice |= refusal.violation.is_after_second_kill;
             // A start on an empty folder may take much longer than any restart.
             if excuse == Excuse::NothingAcknowledged {
@@ -223,42 +195,6 @@ impl<'a> Search<'a> {
             }
         }
         Ok(None)
-    }
-
-    /// Returns whether the search should hand out no more crashes.
-    fn is_time_up(&self) -> bool {
-        if self.is_near_deadline() {
-            return true;
-        }
-        let is_enough = self.has_begun_all_points() || self.report.verdict() == Conclusion::Invalid;
-        is_enough && self.times.began.elapsed() > self.times.enough
-    }
-
-    /// Returns whether the time that `--for` has left is needed to confirm the cases so far, or for
-    /// a control.
-    fn is_near_deadline(&self) -> bool {
-        let Some(deadline) = self.times.deadline else {
-            return false;
-        };
-
-        let mut needed = Duration::ZERO;
-        for case in self.report.cases.iter().filter(|it| it.is_counted) {
-            needed += STARTS_TO_CONFIRM * self.times.start;
-            // The search gave up on this restart before the system's limit. Its confirmation must
-            // wait for all of it.
-            if case.violation.is_early_timeout {
-                needed += self.times.restart_limit;
-            }
-        }
-        if !needed.is_zero() {
-            // Restarts that are under way come first, and may wait in vain.
-            needed += WAIT_MIN.max(WAIT_FACTOR * self.times.start);
-        }
-        // The next disk may be refused too, and a refusal without its control stays unproved.
-        if self.has_refused_zeros && self.has_begun_all_points() {
-            needed = needed.max(WAIT_MIN + STARTS_TO_PROVE * self.times.start);
-        }
-        deadline.saturating_duration_since(Instant::now()) <= needed
     }
 
     fn has_begun_all_points(&self) -> bool {
@@ -398,90 +334,5 @@ impl<'a> Search<'a> {
         let (disks, found) = (with_commas(self.report.disks), self.report.violations());
         let (tried, points) = (self.tried_points.len(), self.plan.points);
         format!("{disks} disks, {tried} of {points} crash points, {found}")
-    }
-
-    pub fn into_report(mut self) -> CrashReport {
-        self.add_unproved_refusals();
-
-        let (tried, points) = (self.tried_points.len(), self.plan.points);
-        self.report.crash_points = tried as u64;
-        self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
-        self.report.services = self.count_points_by_service();
-        // With services, the search is never exhaustive. When one service loses power, the others
-        // are killed at the same instant. So each of their calls gives another set of files, but
-        // only their syncs are tried.
-        self.report.is_exhaustive &= self.report.services.is_empty();
-
-        // Under `--one-round`, the search ends early by request, and not for lack of time.
-        let is_one_round = self.times.enough.is_zero();
-        let has_run_out_of_time = self.is_near_deadline() || (!is_one_round && self.is_time_up());
-        let has_tried_everything = self.has_no_jobs_left && tried == points;
-        if has_run_out_of_time && !has_tried_everything {
-            let untried = self.count_untried();
-            self.report.set_untried(untried);
-        } else if tried < points {
-            let note = format!("the search ended after {tried} of {points} crash points");
-            self.report.notes.push(note);
-        }
-
-        if self.includes_recoveries
-            && self.report.recovery_crashes == 0
-            && self.report.verdict() == Conclusion::Valid
-        {
-            let note = "no recovery was crashed; a longer --for leaves time for that";
-            self.report.notes.push(note.to_owned());
-        }
-        self.report
-    }
-
-    /// Adds the refusals whose controls have had no time.
-    fn add_unproved_refusals(&mut self) {
-        for status in self.disks.values_mut() {
-            if let DiskStatus::Running(waiting) = status {
-                self.refusals
-                    .extend(waiting.drain(..).filter_map(|it| it.refusal));
-            }
-        }
-        for refusal in self.refusals.drain(..) {
-            let why = "the time was up before a start without that damage";
-            self.report.add_unproved(refusal, why);
-        }
-    }
-
-    fn count_points_by_service(&self) -> Vec<ServiceCoverage> {
-        let calls = &self.run.recording.calls;
-        let mut services = Vec::new();
-        for target in &self.run.targets {
-            let Some(name) = &target.name else { continue };
-            let is_in_service = |call: &&usize| target.nodes.contains(&calls[**call].node);
-            let plan = self.run.plan_crashes(std::slice::from_ref(&target.nodes));
-            services.push(ServiceCoverage {
-                name: name.clone(),
-                crash_points: self.tried_points.iter().filter(is_in_service).count(),
-                all_crash_points: plan.points,
-            });
-        }
-        services
-    }
-
-    /// Counts the crashes without a result, and estimates their time from the pace so far.
-    fn count_untried(&mut self) -> Untried {
-        let spent = self.times.began.elapsed();
-        let per_crash = match self.finished_scenarios {
-            // A disk may need two starts.
-            0 => 2 * self.times.start,
-            finished_scenarios => self.search_began.elapsed() / finished_scenarios,
-        };
-
-        let mut crashes = self.running_jobs + self.recoveries.waiting_jobs();
-        let counting = Instant::now();
-        let is_plan_counted = self.plan.by_ref().all(|_| {
-            crashes += 1;
-            counting.elapsed() < COUNTING_TIME
-        });
-
-        let points = (self.plan.points - self.tried_points.len()) as u64;
-        let is_complete = is_plan_counted && !self.recoveries.has_unrecorded();
-        Untried::in_search(spent, per_crash, points, crashes as u64, is_complete)
     }
 }

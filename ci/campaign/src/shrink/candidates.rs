@@ -2,26 +2,23 @@
 //! test. This file only builds the plans. The module `search` runs them, and keeps those that still
 //! fail.
 //!
-//! A plan repeats its *scripts*, the steps of its scenarios, until it fails or its time is up. For
-//! example:
+//! A plan repeats its *scripts*, the steps of its scenarios, until it fails or its time is up. A
+//! smaller plan has fewer scripts, a plainer load, fewer nodes, or fewer steps (the module
+//! `steps`).
 //!
-//! ```text
-//! old = leader       names a node
-//! partition old      a fault
-//! await failover     a wait
-//! pause n3           a fault
-//! await 25 writes    a wait
-//! heal n3
-//! ```
+//! The test must also pass once the bug is fixed, which no run on the broken system can show. So a
+//! candidate keeps what a fixed system may need. That is hard to tell for *opaque* steps, whose
+//! effects no heal undoes: `run` and `expect`, which run the user's commands, and a `start` with
+//! another command line.
 //!
-//! One candidate drops `pause n3` and the wait after it. `heal n3` then has no purpose, and goes
-//! too.
-//!
-//! The test must also pass once the bug is fixed, which no run on the broken system can show. So
-//! the steps that a fixed system may need are never dropped. Most of these are *opaque* steps,
-//! whose effects no heal undoes: `run` and `expect`, which run the user's commands, and a `start`
-//! with another command line. `expect` also checks the command's output. A script with opaque steps
-//! *leaves changes*, unless it is *fresh*, with new nodes for each round.
+//! | script | `leaves_changes` | `can_be_repeated` |
+//! |---|---|---|
+//! | with new nodes for each round (`fresh`) | no | yes |
+//! | with an opaque step | yes | no |
+//! | with an upgrade, or with no requests after its round (`quiet`) | no | no |
+//! | any other | no | yes |
+
+mod steps;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -36,6 +33,7 @@ use tribunal_scripts::{Playlist, Script, Step};
 use tribunal_terminal::units::Time;
 use tribunal_workload::Sizes;
 
+pub use self::steps::{droppable_faults, droppable_steps, remove_idle_steps, without_steps};
 use crate::suspects::FailedScripts;
 
 /// A *suspect* is a script that may have caused the original failure. This is the number of rounds
@@ -89,9 +87,8 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     let mut plans = Vec::new();
     for (scripts, time) in tries {
         let mut next = with_scripts(plan, scripts);
-        // `can_grow` means that the plan lasts until its rounds are done. Otherwise it needs a
-        // time.
-        if !next.time.can_grow {
+        let lasts_until_rounds_are_done = next.time.can_grow;
+        if !lasts_until_rounds_are_done {
             next.time.length = Time(time.max(FIRST_TRY_MIN));
         }
         plans.push(next);
@@ -99,7 +96,8 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     plans
 }
 
-/// Removes the steps that run commands, either all of them or none.
+/// Removes the steps that run commands, either all of them or none. A single command must stay,
+/// because it may undo another. Without any, there is nothing to undo.
 fn remove_commands(plan: &mut Plan) {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
@@ -137,22 +135,23 @@ pub fn scripts_of(plan: &Plan) -> &[Script] {
     playlist.map_or(&[], |it| &it.scripts)
 }
 
-/// Returns the plan with these scripts, which it repeats for its time if they can be repeated.
+/// Returns the plan with these scripts. They repeat for the plan's time, unless one leaves changes.
 pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     scripts.retain(|script| !script.steps.is_empty());
     if scripts.is_empty() {
         scripts.push(Script::generated("load", vec![Step::Sleep(CALM_ROUND)]));
     }
-    // Commands with lasting changes may not work in a second pass.
+    // Commands with lasting changes may not work in a second pass. So such a plan gets no time, and
+    // lasts until its rounds are done.
     if scripts.iter().any(Script::leaves_changes) {
         return plan.with_playlist(Playlist::new(scripts), None);
     }
     if let [only] = &mut scripts[..] {
         // The plan's time decides the number of rounds, so require only one.
         only.rounds = 1;
-        // If a wait runs out in a script that is not optional, the round must be played again, or
-        // else the verdict is unknown. A script such as an upgrade cannot be played again. One slow
-        // wait would then make the regression test unknown, so such a script is optional.
+        // If a wait runs out, a required script must play its round again, or else the verdict is
+        // unknown. A script such as an upgrade has no second chance. One slow wait would then make
+        // the regression test unknown, so such a script is optional.
         only.is_optional = !only.can_be_repeated();
     }
     plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
@@ -170,123 +169,6 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
         scripts.drain(group);
     }
     with_scripts(plan, scripts)
-}
-
-/// Returns the steps that may be dropped, each as the index of its script and its position.
-///
-/// These steps are never among them:
-///
-/// - A name, a heal or a start. Without its heal, a fault would last into later waits, which could
-///   then fail on a fixed system too. `remove_idle_steps` drops such a step once its fault is gone.
-/// - A wait for a failover. Without it, the regression test would depend on the speed of its host.
-/// - A command other than `expect`, because it may undo another command. The broken system may fail
-///   before that matters, but a fixed system would need it.
-/// - Any step before an `expect`. Without a step that it needs, the `expect` would fail on a fixed
-///   system too.
-/// - Any step before an opaque step of a fresh script. Steps that change a cluster for good only
-///   make sense together.
-pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
-    let mut places = Vec::new();
-    for (index, script) in scripts_of(plan).iter().enumerate() {
-        for (position, step) in script.steps.iter().enumerate() {
-            let needs_earlier_steps =
-                step.is_expectation() || (script.is_fresh && step.is_opaque());
-            if needs_earlier_steps {
-                places.clear();
-            }
-
-            let serves_a_fault = matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_));
-            let is_plain_command = step.is_opaque() && !step.is_expectation();
-            if !serves_a_fault && !awaits_failover(step) && !is_plain_command {
-                places.push((index, position));
-            }
-        }
-    }
-    places
-}
-
-/// Returns the droppable steps in groups: each fault with the waits that follow it.
-pub fn droppable_faults(plan: &Plan) -> Vec<Vec<(usize, usize)>> {
-    let scripts = scripts_of(plan);
-    let places = droppable_steps(plan);
-    // A step joins the previous one's group if it is in the same script, and is no fault.
-    let groups = places.chunk_by(|(earlier, _), (index, position)| {
-        earlier == index && scripts[*index].steps[*position].fault().is_none()
-    });
-    groups.map(<[_]>::to_vec).collect()
-}
-
-/// Returns the plan without the steps at these places, which must be in order.
-pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
-    let mut scripts = scripts_of(plan).to_vec();
-    for (index, position) in places.iter().rev() {
-        scripts[*index].steps.remove(*position);
-    }
-
-    for script in &mut scripts {
-        remove_idle_steps(script, plan.system.nodes);
-        if !script.steps.iter().any(Step::is_opaque) {
-            start_timed_faults_early(&mut script.steps);
-        }
-    }
-    with_scripts(plan, scripts)
-}
-
-/// Removes the names, heals and waits that only served steps which are gone.
-pub fn remove_idle_steps(script: &mut Script, nodes: Node) {
-    while let Some(position) = find_idle_step(script, nodes) {
-        let steps = &mut script.steps;
-        match steps[position].clone() {
-            // Some of its targets may still have their fault.
-            Step::Heal(filter) if let Some(rest) = filter.narrowed_to(&steps[..position]) => {
-                steps[position] = Step::Heal(rest);
-            }
-            _ => drop(steps.remove(position)),
-        }
-    }
-}
-
-/// Returns the position of a step that has lost its purpose because another step was dropped.
-fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
-    let steps = &script.steps;
-    // `Outline::of` checks the steps, and names the first that has become invalid, such as a heal
-    // without its fault.
-    if let Err(wrong) = Outline::of(script, nodes) {
-        return Some(wrong.position).filter(|it| *it < steps.len());
-    }
-
-    // The last `expect` may depend on any step before it.
-    let last_expect = steps.iter().rposition(Step::is_expectation).unwrap_or(0);
-    (last_expect..steps.len()).find(|position| {
-        let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
-        match &steps[*position] {
-            // These have no purpose: a name that no later step uses, a heal at the very end (the
-            // round heals anyway), and a wait for a failover if nothing has happened since the last
-            // such wait.
-            Step::Name(naming) => later.iter().all(|it| !it.mentions(&naming.name)),
-            Step::Heal(_) => later.is_empty(),
-            step if awaits_failover(step) => {
-                let mut since_last = earlier.iter().rev().take_while(|it| !awaits_failover(it));
-                !since_last.any(Step::is_action)
-            }
-            _ => false,
-        }
-    })
-}
-
-/// Shifts the `--at` times of the faults, so that the first begins at once. Changes nothing if any
-/// fault has no `--at`.
-fn start_timed_faults_early(steps: &mut [Step]) {
-    let times = steps.iter().filter_map(Step::fault).map(|it| it.at);
-    // `None` is less than any time, so a fault without `--at` makes this zero.
-    let first = times.min().flatten().unwrap_or_default();
-    for fault in steps.iter_mut().filter_map(Step::fault_mut) {
-        fault.at = fault.at.map(|at| at - first);
-    }
-}
-
-fn awaits_failover(step: &Step) -> bool {
-    matches!(step, Step::Await(wait) if wait.condition.is_takeover())
 }
 
 /// Returns the plan with only three nodes, if it can have fewer. The nodes of services stay as they

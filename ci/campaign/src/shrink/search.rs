@@ -81,6 +81,13 @@ pub struct SmallestPlan {
 
 struct TimeUp;
 
+/// The result of the final runs of a plan.
+struct Measurement {
+    tally: RunTally,
+    /// False if a run was unknown, or passed although it had to fail.
+    is_reliable: bool,
+}
+
 struct Shrinker<'a, T> {
     runner: &'a mut T,
     /// The most runs of each plan.
@@ -91,8 +98,8 @@ struct Shrinker<'a, T> {
     rejected: Vec<Plan>,
 }
 
-/// Reduces the first of these plans that fails, with at most `tries` runs each. Returns `None` if
-/// none fails.
+/// Reduces the first of these plans that fails, with at most `tries` runs each. The likeliest guess
+/// comes first. Returns `None` if none fails.
 pub fn find_smallest(
     runner: &mut impl PlanRunner,
     first_guesses: &[Plan],
@@ -116,6 +123,7 @@ pub fn find_smallest(
         kept: vec![(plan.clone(), tally)],
         rejected: Vec::new(),
     };
+    // The guesses before `index` have had as many runs as this plan needed, and never failed.
     // When the time is up, the best plan so far counts.
     let _ = search.reduce(&first_guesses[index + 1..]);
     Some(search.confirm_best())
@@ -142,8 +150,8 @@ fn find_failing(
 }
 
 impl<T: PlanRunner> Shrinker<'_, T> {
-    /// Tries each way to make the best plan smaller. `other_suspects` are the first guesses that
-    /// have not had their chance, most of them a single script.
+    /// Tries each way to make the best plan smaller. `other_suspects` are the less likely first
+    /// guesses, most of them a single script.
     fn reduce(&mut self, other_suspects: &[Plan]) -> Result<(), TimeUp> {
         self.runner.begin_step("fewer rounds");
         self.shorten_load()?;
@@ -213,7 +221,9 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         }
 
         let runs = RUNS_TO_KEEP.min(self.tries);
-        // Times to a failure scatter widely, so a single run may take twice the mean.
+        // Give up on a run after twice the mean, since times to a failure scatter widely. The limit
+        // only saves time on runs that pass. A kept plan has failed within it, so its tally holds
+        // for the whole plan too, and the plan keeps its own length.
         let mut limited = plan.clone();
         limited.time.length = Time(whole_millis(plan.time.length.0.min(WARM_UP + 2 * mean)));
 
@@ -246,11 +256,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
     fn shorten_load(&mut self) -> Result<(), TimeUp> {
         loop {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
-            // Halving cannot help in three cases. The failure already ends the load early; or the
-            // load has no fixed time, and would grow again; or only one round is left.
-            let fails_before_end = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
-            let has_one_round_per_run = tally.rounds <= tally.runs;
-            if fails_before_end || plan.time.can_grow || has_one_round_per_run {
+            if !can_halve_load(&plan, tally) {
                 return Ok(());
             }
 
@@ -308,20 +314,16 @@ impl<T: PlanRunner> Shrinker<'_, T> {
     fn confirm_best(mut self) -> SmallestPlan {
         self.runner.begin_step("how often it fails");
         loop {
-            let number = self.kept.len() - 1;
-            let (plan, choosing_runs) = self.kept.swap_remove(number);
-            let (mut tally, mut is_test) = (RunTally::default(), true);
-            while is_test && tally.runs < self.tries {
-                match self.runner.run(&plan, NO_RESERVE) {
-                    PlanOutcome::Ran(run) => tally += run,
-                    PlanOutcome::NoTest => is_test = false,
-                    PlanOutcome::TimeUp => break,
-                }
-                // The first plan has none to fall back on, so it need not fail in every run. The
-                // caller makes up for a low rate with more rounds.
-                is_test &= tally.fails == tally.runs || number == 0;
-            }
-            if !is_test && number > 0 {
+            let (plan, choosing_runs) = self.kept.pop().expect("the first plan is never given up");
+            let number = self.kept.len();
+            // The first plan has none to fall back on, so it need not fail in every run. The caller
+            // makes up for a low rate with more rounds.
+            let has_fallback = number > 0;
+            let Measurement {
+                mut tally,
+                is_reliable,
+            } = self.measure(&plan, has_fallback);
+            if has_fallback && !is_reliable {
                 continue;
             }
 
@@ -336,8 +338,35 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                 plan,
                 number,
                 tally,
-                is_test: is_test && tally.meets_its_waits(),
+                is_test: is_reliable && tally.meets_its_waits(),
             };
         }
     }
+
+    /// Runs a plan `tries` times, or until it proves unreliable or the time is up.
+    fn measure(&mut self, plan: &Plan, must_always_fail: bool) -> Measurement {
+        let mut tally = RunTally::default();
+        let mut is_reliable = true;
+        while is_reliable && tally.runs < self.tries {
+            match self.runner.run(plan, NO_RESERVE) {
+                PlanOutcome::Ran(run) => tally += run,
+                PlanOutcome::NoTest => is_reliable = false,
+                PlanOutcome::TimeUp => break,
+            }
+            if must_always_fail && tally.fails != tally.runs {
+                is_reliable = false;
+            }
+        }
+        Measurement { tally, is_reliable }
+    }
+}
+
+/// Returns whether half the time of the load would make a plan's runs shorter.
+fn can_halve_load(plan: &Plan, tally: RunTally) -> bool {
+    // `tally.time` has only the rounds. Add the warm-up, and as much again as a margin.
+    let fails_before_end = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
+    // Such a plan ignores its length, and lasts until its rounds are done.
+    let has_no_fixed_time = plan.time.can_grow;
+    let has_one_round_per_run = tally.rounds <= tally.runs;
+    !(fails_before_end || has_no_fixed_time || has_one_round_per_run)
 }

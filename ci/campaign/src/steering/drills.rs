@@ -1,15 +1,21 @@
 //! A *drill* is a run of a soak that kills one node a dozen times, at the same few kinds of file
 //! operation.
 //!
-//! The code calls a trigger point a *moment*. A soak's targeted runs aim at the rarest moments. But
-//! some common ones are dangerous too, such as the creation of a new log segment. They are too
-//! short for a random fault to hit. And a crash there does harm only now and then, so one try is
-//! not enough. A soak therefore gives some of its runs to drills. It also repeats the drills of
-//! earlier soaks, because the timing of the kills differs each time.
+//! A soak's targeted runs aim at the rarest trigger points (`Moment`s). But some common ones are
+//! dangerous too. They are too short for a random fault to hit, and a crash there does harm only
+//! now and then. There are two kinds of drill:
 //!
-//! The moments come from an *exploring* run, which keeps one node away under full load. Each drill
-//! has a *lead*: the node, the load and the outage (if any) under which its moments come. The two
-//! kinds have these scripts:
+//! - A *rollover* drill kills a node as it begins a new log segment, or renames or deletes a file.
+//! - A *catch-up* drill kills a node while it applies a backlog. A busy store may flush its state
+//!   in the middle of an entry. After a crash, the entry then counts as applied, although its
+//!   changes are missing (etcd-io/etcd#13766).
+//!
+//! Each soak repeats the drills of earlier soaks, because the timing of the kills differs each
+//! time.
+//!
+//! The trigger points come from an *exploring* run, which keeps one node away under full load. Each
+//! drill has a *lead*: the node, the load and the outage (if any) under which they come. Each kill
+//! is one round, with one of these scripts:
 //!
 //! ```text
 //! rollover   sleep 3s
@@ -63,8 +69,8 @@ const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
 /// so twelve miss such a bug in about one of thirty drills.
 const KILLS: usize = 12;
 
-/// The pause before each kill, in which a restarted standby can connect to its primary again. The
-/// check after a round does not wait for that.
+/// The pause before each kill, in which a restarted standby can connect to its primary again. After
+/// the previous round, the run has only waited until the cluster serves.
 const REST: &str = "sleep 3s";
 
 /// The time that a kill waits for its call. Under full load, even a large segment is full by then.
@@ -79,8 +85,7 @@ pub enum DrillKind {
     /// A node under load keeps creating, renaming or deleting a kind of file, such as the segments of a
     /// log. Values are large, so that a record may span two files.
     Rollover,
-    /// A node syncs while it applies what it has missed. Only then is it busy enough for a flush to come
-    /// in the middle of an entry.
+    /// A node syncs while it applies the entries that it has missed.
     CatchUp,
 }
 
@@ -105,11 +110,11 @@ impl Drill {
     /// them.
     pub fn write_scripts(mut self, usual: &Plan, rng: &mut ChaCha8Rng) -> Option<Playlist> {
         let node = parse_node(&self.lead.node)?;
-        let is_allowed = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
-        // A targeted kill may hit a node that is still starting. `kinds_at` allows it only if the
-        // contract covers that.
-        let has_faults = kinds_at(usual, node).contains(&FaultKind::Kill)
-            && self.lead.outage.iter().all(is_allowed);
+        // A targeted kill may hit a node that is still starting. `kinds_at` has only the kinds for
+        // which the contract covers that. The outage before the kill is an ordinary fault.
+        let allows_targeted_kill = kinds_at(usual, node).contains(&FaultKind::Kill);
+        let allows_outage = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
+        let has_faults = allows_targeted_kill && self.lead.outage.iter().all(allows_outage);
         let has_short_fixed_load = !usual.time.can_grow && usual.time.length.0 < LOAD_MIN;
         if !has_faults || has_short_fixed_load {
             return None;
@@ -125,18 +130,20 @@ impl Drill {
     fn write_script(&self, moment: &Moment, rng: &mut ChaCha8Rng) -> Option<Script> {
         let (node, call) = (&self.lead.node, moment.action?);
         let files = quote(&format!("{FILE_KIND_PREFIX}{}", moment.pattern));
-        let kill =
-            format!("kill {node} --file {files} --within {CALL_WITHIN} --for 200ms --after {call}");
+        let kill = format!("kill {node} --file {files} --within {CALL_WITHIN} --for 200ms");
 
         let (name, steps): (_, &[&str]) = match self.kind {
-            DrillKind::Rollover => ("rollover", &[REST, &kill]),
+            DrillKind::Rollover => ("rollover", &[REST, &format!("{kill} --after {call}")]),
             DrillKind::CatchUp => (
                 "catch-up",
                 &[
                     REST,
                     &format!("partition {node} --cut reset"),
                     &format!("hold {BACKLOG_SECONDS}s"),
-                    &format!("{kill}:{} --at 0s", rng.random_range(CATCH_UP_ORDINALS)),
+                    &format!(
+                        "{kill} --after {call}:{} --at 0s",
+                        rng.random_range(CATCH_UP_ORDINALS)
+                    ),
                     "heal",
                 ],
             ),
@@ -152,6 +159,9 @@ impl DrillQueue {
     /// Adds the drills from an exploring run, which has kept the node `away` out of the cluster.
     /// Each of the `groups` has the moments that the run saw at one node under one lead, with their
     /// counts. Every node can get a rollover drill, but only `away` a catch-up drill.
+    ///
+    /// Both kinds take their file operations from the node's ordinary work. For a catch-up, the
+    /// node's most frequent syncs stand in for those with which it applies a backlog.
     pub fn add(&mut self, groups: &[LeadSightings], away: &str) {
         // Drill the nodes in the order of their numbers. The first is most often the primary, and
         // matters most, because its half-written files reach the others.
@@ -206,7 +216,8 @@ impl DrillKind {
                 lead.outage = None;
             }
             DrillKind::CatchUp => {
-                // With small thresholds, the node might get a snapshot instead of the entries.
+                // An exploring run usually has settings from `[vary]` that make snapshots frequent.
+                // With those, the node might get a snapshot instead of the entries.
                 lead.load.settings.clear();
                 lead.load.sizes = Sizes::Small.to_string();
                 lead.outage = Some(Outage {

@@ -1,50 +1,43 @@
-//! Decides which trigger points a soak's next targeted run should hit, and with which kind of
-//! fault.
+//! Decides where a soak's next run should inject its targeted faults, and of which kind they are.
 //!
-//! The soak's memory is a list of `Situation`s. Each has a *lead*, the conditions to repeat, such
-//! as "n3 returns after 12 s". It also has *targets*: the trigger points that followed, which the
-//! code calls *moments*. A moment is a kind of log line, or of file operation (a *call*). There are
-//! two sorts of target:
-//!
-//! - An *own* moment is a reason why the situation is kept, such as the creation of a snapshot that
-//!   was received.
-//! - Any other is a common call that came during that work, such as a write to the database. Its
-//!   `since` may name a new call that came first. The fault then waits for that call, so that it
-//!   does not hit an earlier, ordinary write.
-//!
-//! An `Attack` is one situation with one kind of fault, at its best targets. Its score is:
+//! The soak remembers *situations*. Each has conditions that a run can repeat (its `lead`), and the
+//! trigger points that followed (its `targets`). An `Attack` is one situation with one kind of
+//! fault:
 //!
 //! ```text
-//! weight of a target = rarity × novelty × weight_of_moment × reliability
-//! score              = weight of the fault × weight_of_lead × dueness × the sum of the targets' weights
+//! repeat    n3 returns after 12 s
+//! kill at   create snap/tmp*, write snap/db      the best targets of that situation
 //! ```
+//!
+//! `rank` scores every possible attack, by the product of:
 //!
 //! | factor | is lower if |
 //! |---|---|
-//! | `rarity` | more faults and loads have led to the moment by chance |
-//! | `novelty` | this kind of fault was tried at the moment before |
-//! | `weight_of_moment` | the moment is a log line, or the sync of a file that never changes |
-//! | `reliability` | faults have lately waited for the moment in vain |
-//! | `weight_of_lead` | the lead has no long outage, or has an unusual workload |
+//! | the sum of the weights from `targets` | the targets are common, tried before, or unreliable |
+//! | the weight in `AIMED_KINDS` | the fault does not end the node |
+//! | `weight_of_lead` | the conditions have no long outage, or an unusual workload |
 //! | `dueness` | the situation and the kind of fault have had more tries |
+//! | `JITTER` | chance has it so |
 //!
-//! The weight and the score also get a random `JITTER`. The weights are judgement, not measurement.
-//! Only their order matters much.
+//! The weights are judgement, not measurement. Only their order matters much.
+
+mod targets;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use tribunal_nemesis::{FaultKind, FileAction, Node, parse_node};
+use tribunal_nemesis::{FaultKind, Node, parse_node};
 use tribunal_plan::Plan;
 use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Situation};
 use tribunal_report::moments::{Aim, LONG_OUTAGE_SECONDS, Moment, MomentLead, Outage};
 
+use self::targets::{TargetWeigher, WeighedTarget};
 use super::pace::SteeringPace;
 
-/// The kinds of fault that are targeted at moments, with their weights. Kinds that end a node weigh
-/// more, since they leave its work half done.
+/// The kinds of fault that are injected at trigger points, with their weights. Kinds that end a
+/// node weigh more, since they leave its work half done.
 pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
     (FaultKind::Kill, 1.0),
     (FaultKind::PowerLoss, 0.7),
@@ -53,29 +46,10 @@ pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
     (FaultKind::Partition, 0.25),
 ];
 
-/// The weight of a log line relative to a call. The harness can stop a node inside a call until the
-/// fault is injected, while a fault can only follow a line. There are also far more lines.
-const LINE_WEIGHT: f64 = 0.3;
-
-/// The weight of a sync of a file that was never seen to change. PostgreSQL syncs every file and
-/// folder when it recovers, and a kill at any of them leaves the same files.
-const IDLE_SYNC_WEIGHT: f64 = 0.1;
-
-/// The novelty of a fault that was tried at this moment only in other situations, and of one that
-/// was tried in this situation.
-const TRIED_ELSEWHERE_WEIGHT: f64 = 0.6;
-const TRIED_HERE_WEIGHT: f64 = 0.02;
-
-/// The factor for each time in a row that a moment did not come.
-const MISS_WEIGHT: f64 = 0.4;
-
-/// The factor for a situation that has only shown new lines.
-const WITHOUT_NEW_CALLS_WEIGHT: f64 = 0.5;
-
-/// The factor for a return from a long outage. Random runs never reach those moments.
+/// The factor for a return from a long outage. Random runs never reach its trigger points.
 const LONG_OUTAGE_WEIGHT: f64 = 3.0;
 
-/// The factor for a workload other than the usual one. The usual workload reveals most, so a moment
+/// The factor for a workload other than the usual one. The usual workload reveals most, so a target
 /// under another has to be rarer to rank as high.
 const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 
@@ -83,21 +57,22 @@ const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 /// weight.
 const JITTER: std::ops::Range<f64> = 0.75..1.25;
 
-/// A lead to repeat, and the faults to inject at its moments.
+/// The conditions to repeat, and the faults to inject at the trigger points that follow.
 pub struct Attack {
     pub lead: MomentLead,
     /// The targeted faults, each with the number of its earlier tries in this situation.
     pub aims: Vec<(Aim, u64)>,
-    /// The `since` of each target that has one: the call that must come first.
+    /// For each trigger point that has one, its *precursor* (`MomentTarget::since`): a rare file
+    /// operation for which the fault waits first.
     pub precursors: BTreeMap<Moment, Moment>,
-    /// The share of the situation's own moments that did not come the last time. The outage is
-    /// lengthened in proportion.
+    /// The result of `miss_share`. The outage may have been too short to bring about the missed
+    /// trigger points, such as a snapshot transfer, so it is lengthened by this share.
     pub miss_share: f64,
     score: f64,
 }
 
 impl Attack {
-    /// Returns whether the fault is new at any of these moments, in this situation.
+    /// Returns whether the fault is new at any of these trigger points, in this situation.
     pub fn has_untried_pair(&self) -> bool {
         self.aims.iter().any(|(_, tries)| *tries == 0)
     }
@@ -123,13 +98,16 @@ pub fn rank(
     // The number of targeted faults in a run without an outage.
     let aims_max = pace.aims_max(Duration::ZERO);
     let rankers = AIMED_KINDS.map(|(fault, weight)| FaultRanker {
-        memory,
+        weigher: TargetWeigher {
+            memory,
+            fault,
+            can_intercept,
+        },
         fault,
         fault_weight: weight,
         fault_freshness: freshness(tries_of(memory, fault), aims_max),
         usual_workload: usual.load.workload.name,
         pace,
-        can_intercept,
     });
 
     let mut kinds_by_node = BTreeMap::new();
@@ -168,39 +146,21 @@ pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     kinds
 }
 
-struct WeighedTarget<'a> {
-    target: &'a MomentTarget,
-    weight: f64,
-}
-
 /// Scores the attacks with one kind of fault.
 struct FaultRanker<'a> {
-    memory: &'a MomentMemory,
+    weigher: TargetWeigher<'a>,
     fault: FaultKind,
     fault_weight: f64,
     /// The `freshness` of this kind of fault, from its tries in all situations.
     fault_freshness: f64,
     usual_workload: &'a str,
     pace: SteeringPace,
-    can_intercept: bool,
 }
 
 impl FaultRanker<'_> {
-    /// Returns the attack on a situation's best targets, or `None` if it has no moment to target.
+    /// Returns the attack on a situation's best targets, or `None` if a fault can wait for none.
     fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
-        let rarity_of_situation = self.rarity_of_own_moments(situation);
-        let mut weighed = Vec::new();
-        for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
-            // A common call is worth a fault only because it comes during something rare. So it
-            // takes on the rarity of its `since`, or else that of the situation's own moments.
-            let rarity = if target.is_own || target.since.is_some() {
-                self.rarity(target)
-            } else {
-                rarity_of_situation
-            };
-            let weight = rarity * self.weight_without_rarity(target) * rng.random_range(JITTER);
-            weighed.push(WeighedTarget { target, weight });
-        }
+        let mut weighed = self.weigher.weigh(situation, rng);
         weighed.sort_by(|one, other| other.weight.total_cmp(&one.weight));
 
         // Keep as many of the best targets as the run has time for.
@@ -257,78 +217,10 @@ impl FaultRanker<'_> {
             tries => freshness(tries, aims_max) * self.fault_freshness,
         }
     }
-
-    /// Returns whether a fault can wait for this target's moment on this host.
-    fn is_aimable(&self, target: &MomentTarget) -> bool {
-        let record = self.memory.record_of(&target.moment);
-        let is_visible = self.can_intercept || !target.moment.is_on_file();
-        is_visible && record.is_some_and(|it| it.can_be_aimed_at())
-    }
-
-    /// Returns the factors of a target's weight other than its rarity, from 0 to 1.
-    fn weight_without_rarity(&self, target: &MomentTarget) -> f64 {
-        let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
-        let novelty = match target.tried.get(&fault) {
-            Some(count) => TRIED_HERE_WEIGHT / *count as f64,
-            // Tries elsewhere did not wait for the call in `since`, so they do not count.
-            None if target.since.is_some() => 1.0,
-            None if record.is_some_and(|it| it.tried.contains_key(&fault)) => {
-                TRIED_ELSEWHERE_WEIGHT
-            }
-            None => 1.0,
-        };
-        novelty * self.weight_of_moment(&target.moment) * reliability(target)
-    }
-
-    fn weight_of_moment(&self, moment: &Moment) -> f64 {
-        let has_record = |action| {
-            let action = Some(action);
-            self.memory
-                .record_of(&Moment {
-                    action,
-                    ..moment.clone()
-                })
-                .is_some()
-        };
-        match moment.action {
-            None => LINE_WEIGHT,
-            Some(FileAction::Sync)
-                if !has_record(FileAction::Write) && !has_record(FileAction::Create) =>
-            {
-                IDLE_SYNC_WEIGHT
-            }
-            Some(_) => 1.0,
-        }
-    }
-
-    /// Returns the rarity of a moment, or of its `since`, from 0 to 1. That is one divided by the
-    /// number of its *occasions*: the times that a fault or a load has led to it, in runs that did
-    /// not try to bring it about.
-    fn rarity(&self, target: &MomentTarget) -> f64 {
-        let record = self
-            .memory
-            .record_of(target.since.as_ref().unwrap_or(&target.moment));
-        1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
-    }
-
-    /// Returns the mean rarity of a situation's own calls, or of its own lines if it has no calls.
-    /// Those that have stopped coming count less.
-    fn rarity_of_own_moments(&self, situation: &Situation) -> f64 {
-        let own = situation.targets.iter().filter(|it| it.is_own);
-        let (calls, lines): (Vec<_>, Vec<_>) = own.partition(|it| it.moment.is_on_file());
-        let (moments, weight) = if calls.is_empty() {
-            (lines, WITHOUT_NEW_CALLS_WEIGHT)
-        } else {
-            (calls, 1.0)
-        };
-
-        let each = moments.iter().map(|it| self.rarity(it) * reliability(it));
-        weight * each.sum::<f64>() / moments.len().max(1) as f64
-    }
 }
 
 /// Returns a factor that falls with the number of `tries`, counted in runs of `aims_max` faults: 1,
-/// then 1/2, then 1/3. It keeps a situation with many moments, or the best kind of fault, from
+/// then 1/2, then 1/3. It keeps a situation with many targets, or the best kind of fault, from
 /// getting all runs.
 fn freshness(tries: u64, aims_max: usize) -> f64 {
     let runs = tries as f64 / aims_max as f64;
@@ -340,17 +232,18 @@ fn tries_of(memory: &MomentMemory, fault: FaultKind) -> u64 {
     tries.map(|it| it.count).sum()
 }
 
-/// Returns a factor that falls each time that a fault waits for the moment in vain.
-fn reliability(target: &MomentTarget) -> f64 {
-    MISS_WEIGHT.powi(target.misses as i32)
-}
-
-/// Returns the share of the situation's own awaited moments that did not come the last time.
+/// Returns the share of targets that did not come the last time that a fault waited for them. Only
+/// the targets for which the situation is kept (`is_own`) count.
 fn miss_share(situation: &Situation) -> f64 {
     let own = situation.targets.iter().filter(|it| it.is_own);
-    let awaited = Vec::from_iter(own.filter(|it| it.misses > 0 || !it.tried.is_empty()));
+    let awaited = Vec::from_iter(own.filter(|it| was_awaited(it)));
     let missed = awaited.iter().filter(|it| it.misses > 0).count();
     missed as f64 / awaited.len().max(1) as f64
+}
+
+/// Returns whether a fault has ever waited for this target, in vain or with success.
+fn was_awaited(target: &MomentTarget) -> bool {
+    target.misses > 0 || !target.tried.is_empty()
 }
 
 #[cfg(test)]

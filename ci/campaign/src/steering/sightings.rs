@@ -1,10 +1,9 @@
 //! Looks through a soak's finished run for trigger points, at which later runs can inject faults.
 //!
-//! The code calls a trigger point a `Moment`. It is a kind of event and not a time: a file
-//! operation or a log line with its numbers masked, such as `create snap/tmp*`. To bring one about
-//! again, a run must repeat the conditions that led up to it. These are its *lead* (`MomentLead`),
-//! which has nothing to do with a leader: the node, the load, and the fault that came before.
-//! `collect` groups the moments by their lead:
+//! A `Moment` is a trigger point. It is a kind of event and not a time: a file operation or a log
+//! line with its numbers masked, such as `create snap/tmp*`. To bring one about again, a run must
+//! repeat the conditions that led up to it, its *lead*. `collect` groups the moments by their node
+//! and by the fault that came before them, and the module `leads` describes each group's lead:
 //!
 //! ```text
 //! node  lead                                   moments
@@ -12,9 +11,8 @@
 //! n1    the load, while n3 is down for 12 s    write wal/*, log `lost peer *`
 //! n3    the load, after n3 was down for 12 s   create snap/tmp*, rename snap/tmp*
 //! ```
-//!
-//! The fault in a lead is either an `Outage`, which keeps one node away, or a *targeted* fault (an
-//! `Aim`), which itself came at a moment. A run with such planned faults is *steered*.
+
+mod leads;
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -22,18 +20,17 @@ use std::time::Duration;
 use tribunal_adapter::log_kinds::pattern_of;
 use tribunal_nemesis::schedule::TriggerEvent;
 use tribunal_nemesis::{
-    FILE_KIND_PREFIX, FaultKind, FaultReport, FileAction, Node, Outcome, Shape, node_name,
-    parse_node,
+    FILE_KIND_PREFIX, FaultReport, FileAction, Node, Outcome, node_name, parse_node,
 };
 use tribunal_plan::Plan;
 use tribunal_record::fault_times::{began, fault_window};
-use tribunal_report::moments::{Aim, LoadChoice, Moment, MomentLead, Outage};
+use tribunal_report::moments::{Aim, LoadChoice, Moment, MomentLead};
 use tribunal_report::node_logs::node_folders;
 use tribunal_report::rare_lines::is_message;
 use tribunal_report::run::RunReport;
 
+use self::leads::lead_after;
 use super::intent::Intent;
-use super::ranking::is_aimed_kind;
 
 /// The time after a heal in which moments still belong to the fault. A node may be ready before it
 /// has caught up.
@@ -63,9 +60,17 @@ pub struct Sighting {
     pub count: u64,
 }
 
-/// The presumed cause of a moment, as `Some((index, is_healing))`: the index of the fault that came
-/// before it, and true if the heal of that fault had begun. `None` means only the load.
-type Cause = Option<(usize, bool)>;
+/// The presumed cause of a moment. The derived order is the order of the groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    Load,
+    Fault {
+        /// The fault's position among the run's faults, which are sorted by their start.
+        index: usize,
+        /// True if the heal of the fault had begun.
+        is_healing: bool,
+    },
+}
 
 /// Groups a run's moments by their lead. The groups of the plain load come first, and then the
 /// others in the order of their faults.
@@ -77,13 +82,8 @@ pub fn collect(
     load: &LoadChoice,
     intent: &Intent,
 ) -> Vec<LeadSightings> {
-    // A steered run may also kill or pause the leader during an outage. Such a fault is a part of
-    // the outage (`has_leader_changes`), and no cause of its own. It is easy to recognise, because
-    // no other fault of a steered run chooses its node by a role.
-    let is_cause = |fault: &&FaultReport| {
-        let is_leader_change = plan.series.is_steered() && fault.has_hit_role();
-        fault.outcome != Outcome::Skipped && !is_leader_change
-    };
+    let is_cause =
+        |fault: &&FaultReport| fault.outcome != Outcome::Skipped && !is_leader_change(plan, fault);
     let mut faults = Vec::from_iter(report.faults.iter().filter(is_cause));
     faults.sort_by_key(|fault| began(fault));
 
@@ -119,14 +119,14 @@ pub fn collect(
                 node: node_name(node),
                 load: load.clone(),
                 outage: None,
-                // No targeted fault has to come first.
+                // No earlier targeted fault is needed.
                 first: None,
             };
             let lead = match cause {
-                Some((index, is_healing)) => {
+                Cause::Load => Some(plain),
+                Cause::Fault { index, is_healing } => {
                     lead_after(plan, faults[index], is_healing, plain, intent)
                 }
-                None => Some(plain),
             };
             LeadSightings {
                 node,
@@ -135,6 +135,15 @@ pub fn collect(
             }
         });
     groups.collect()
+}
+
+/// Returns whether a fault is one of the kills or pauses of the leader that a soak adds to an
+/// outage. Such a fault is a part of the outage, and no cause of its own.
+///
+/// In a run whose faults the soak has planned (`is_steered`), `schedules` aims these faults at the
+/// role `leader`, and gives every other fault a fixed node.
+fn is_leader_change(plan: &Plan, fault: &FaultReport) -> bool {
+    plan.series.is_steered() && fault.has_hit_role()
 }
 
 /// Returns each node's kinds of file operation, with the times at which they came.
@@ -196,7 +205,8 @@ pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
         TriggerEvent::Log(pattern) => moment_at(plan, node, None, pattern.as_str()),
         event => {
             let kind = fault.file.as_ref()?.strip_prefix(FILE_KIND_PREFIX)?;
-            moment_at(plan, node, Some(event.at_action()?.0), kind)
+            let (action, _ordinal) = event.at_action()?;
+            moment_at(plan, node, Some(action), kind)
         }
     };
     Some(Aim {
@@ -206,7 +216,7 @@ pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
 }
 
 /// Returns the latest fault on this node whose effects may last until `at`, or else the latest such
-/// fault on any node.
+/// fault on any node, or else the load.
 fn find_cause(faults: &[&FaultReport], node: &str, at: Duration) -> Cause {
     let lasts = |(_, fault): &(usize, &&FaultReport)| {
         let span = fault_window(fault);
@@ -216,83 +226,15 @@ fn find_cause(faults: &[&FaultReport], node: &str, at: Duration) -> Cause {
     let on_this_node = lasting
         .clone()
         .find(|(_, it)| it.targets.iter().any(|name| name == node));
-    let (index, fault) = on_this_node.or_else(|| lasting.next())?;
+    let Some((index, fault)) = on_this_node.or_else(|| lasting.next()) else {
+        return Cause::Load;
+    };
 
     let heal = fault.times.heal_began_ns.map(Duration::from_nanos);
-    Some((index, heal.is_some_and(|heal| heal <= at)))
-}
-
-/// Adds a fault to the `plain` lead of a node, which has only the load. `None` if a steered run
-/// cannot repeat the fault. `intent` says why the soak made this run.
-fn lead_after(
-    plan: &Plan,
-    fault: &FaultReport,
-    is_healing: bool,
-    plain: MomentLead,
-    intent: &Intent,
-) -> Option<MomentLead> {
-    // A steered run has only a few kinds of fault, such as kills and partitions.
-    if !is_aimed_kind(fault.fault) {
-        return None;
+    Cause::Fault {
+        index,
+        is_healing: heal.is_some_and(|heal| heal <= at),
     }
-    // The moments of a node that is shutting down are of no use, because it cannot get a second
-    // fault. A node that is only cut off can.
-    let is_on_this_node = fault.targets.contains(&plain.node);
-    let is_node_stopping = is_on_this_node && !is_healing && fault.fault != FaultKind::Partition;
-    if is_node_stopping {
-        return None;
-    }
-
-    // The moments came in the recovery from a targeted fault. To reach them again, a run must do
-    // what this run did: repeat the lead `repeated`, and then inject that fault. The field `first`
-    // holds the fault. It has room for only one, which must hit the lead's own node.
-    let is_targeted = fault.after.is_some();
-    if is_targeted {
-        let Intent::Aim(repeated) = intent else {
-            return None;
-        };
-        let first = aim_of(plan, parse_node(&repeated.node)?, fault);
-        let lead = MomentLead {
-            first,
-            ..repeated.clone()
-        };
-        return (is_on_this_node && repeated.first.is_none()).then_some(lead);
-    }
-
-    // Otherwise the fault is an outage, which must have kept one known node away.
-    let away = match &fault.targets[..] {
-        // A partition without two sides keeps no single node away.
-        _ if !fault.shape.is_none_or(Shape::has_sides) => return None,
-        _ if is_on_this_node => &plain.node,
-        [only] => only,
-        _ => return None,
-    };
-    let lasted_ns = fault.times.heal_began_ns? - fault.times.began_ns;
-    let mut outage = Outage {
-        node: away.clone(),
-        fault: fault.fault,
-        seconds: ((lasted_ns as f64 / 1e9).round() as u16).max(1),
-        has_leader_changes: false,
-        is_under_way: !is_healing,
-    };
-    match intent {
-        // These runs are not steered. They had the outage by chance or from a scenario, so it stays
-        // as it was measured.
-        Intent::Opening | Intent::Blind | Intent::Stretch => {}
-        // This run planned a `ladder` of ever longer outages, perhaps with changes of leader.
-        Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
-        // This run repeated a lead, and made its outage somewhat longer to be safe. Use the
-        // original length, so that the moments are added to that lead and not to a new one.
-        Intent::Aim(repeated) => {
-            let planned = repeated.outage.as_ref()?;
-            outage.seconds = planned.seconds;
-            outage.has_leader_changes = planned.has_leader_changes;
-        }
-    }
-    Some(MomentLead {
-        outage: Some(outage),
-        ..plain
-    })
 }
 
 #[cfg(test)]
@@ -316,11 +258,12 @@ mod tests {
         let (kill, pause) = (fault("kill", "n3", [1, 10]), fault("pause", "n1", [11, 12]));
         let cause =
             |node, seconds| find_cause(&[&kill, &pause], node, Duration::from_secs(seconds));
+        let fault_at = |index, is_healing| Cause::Fault { index, is_healing };
 
-        assert_eq!(cause("n3", 0), None);
-        assert_eq!(cause("n2", 5), Some((0, false)));
-        assert_eq!(cause("n3", 11), Some((0, true)));
-        assert_eq!(cause("n2", 11), Some((1, false)));
-        assert_eq!(cause("n3", 20), None);
+        assert_eq!(cause("n3", 0), Cause::Load);
+        assert_eq!(cause("n2", 5), fault_at(0, false));
+        assert_eq!(cause("n3", 11), fault_at(0, true));
+        assert_eq!(cause("n2", 11), fault_at(1, false));
+        assert_eq!(cause("n3", 20), Cause::Load);
     }
 }

@@ -5,8 +5,8 @@
 //!
 //! - A *side service* is a container that no other service waits for. Docker starts the other
 //!   containers even if a side service fails, so many Compose files have one that never gets ready.
-//!   After a while, the module `start_watch` goes on without it. This file recognises such a
-//!   container, and describes it for the report.
+//!   After a while, the module `start_watch::excuses` goes on without it. This file recognises such
+//!   a container, and describes it for the report.
 //! - A *job* does one task and exits, such as a migration. It may still be running when all other
 //!   services serve. It is part of the system's setup, so `await_jobs` waits for it before the
 //!   first fault.

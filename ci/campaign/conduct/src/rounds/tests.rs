@@ -9,10 +9,12 @@ use tribunal_cluster::workers::{LoadPace, Workers};
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, Node};
 use tribunal_plan::testing::resolved;
+use tribunal_record::live_check::Severity;
 use tribunal_scripts::timed::split_evenly;
 
 use self::fake_store::{FakeStage, FakeStore, Flaw};
 use super::*;
+use crate::recovery;
 use crate::scenarios::listed::ListedScripts;
 use crate::scenarios::timed::TimedScripts;
 use crate::testing::fake_run_of;

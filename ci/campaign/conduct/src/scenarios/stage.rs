@@ -9,14 +9,16 @@
 //!
 //! `start` begins a fault at once. That fault either has a length, or is *held* until a later step
 //! releases it. `start_timed` takes faults that have their own times within the round.
+//! The module `injection` has both.
+
+mod injection;
 
 use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 use tribunal_cluster::client_gate::PauseGuard;
-use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{FaultWindow, LastFault, ScheduledFault, Targets, stream};
+use tribunal_nemesis::schedule::{LastFault, ScheduledFault, stream};
 use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
@@ -29,25 +31,22 @@ use crate::contention::{Contention, ContestPace, limit_rate};
 use crate::minority_loss;
 use crate::rounds::RoundStage;
 
-/// The time for which a fault with a length waits for its trigger point, or for its nodes.
-const TRIGGER_WITHIN: Duration = Duration::from_secs(4);
-
 /// The time within which a client that has timed out sends its next request.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 impl LiveStage<'_> {
-    /// Switches the late nodes that a fault may hit to their restart command. A *late* node stays
-    /// down until a `start` step. Its first command may join the cluster, which a restart after
-    /// this fault must not do again. The `operator`, which runs such steps, ignores all other
-    /// nodes.
-    fn end_first_starts(&mut self, fault: &ScheduledFault) {
-        let nodes = match &fault.targets {
-            Targets::Nodes(nodes) => nodes.clone(),
-            _ => self.load.plan.late_nodes(),
-        };
-        nodes
-            .into_iter()
-            .for_each(|node| self.operator.end_first_start(node));
+    /// Returns the fault under which the step `await survivors` demands service from the other
+    /// nodes. Returns `None` if they need not serve under `fault`.
+    fn fault_to_survive(&self, fault: &ScheduledFault) -> Option<LastFault> {
+        let plan = self.load.plan;
+        // The schedule's `last` fault is the fault of the scenario `minority-down`. It is tested
+        // even if it exceeds the contract, because the verdict later excuses violations under such
+        // faults. In a generated script, it is the only fault with this step. A script from a file
+        // may have the step for another fault, so compare the targets.
+        let is_from_file = plan.faults.playlist.is_some();
+        let is_this_fault = |last: &LastFault| !is_from_file || last.targets == fault.targets;
+        let minority_down = self.journal.schedule.last.clone().filter(is_this_fault);
+        minority_down.or_else(|| plan.promised_survival(fault))
     }
 }
 
@@ -84,14 +83,15 @@ impl Stage for LiveStage<'_> {
         self.journal.note_skip(position);
     }
 
-    async fn note_end_of_steps(&mut self, are_met: bool) {
+    async fn note_end_of_steps(&mut self, have_all_succeeded: bool) {
         self.contention = None;
-        if are_met && !self.has_failed() {
+        if have_all_succeeded && !self.has_failed() {
             self.has_unfinished_fresh_round = false;
         }
-        // A script with `fresh = true` runs on new nodes, and its commands may change them for
-        // good. No heal undoes half of such a script. So give the cluster up: restart no node, and
-        // keep the clients paused.
+        // A script with `fresh = true` runs on new nodes, and may change them for good. If it has
+        // stopped after some of its commands, or before a node's first start, `must_abandon` holds.
+        // No heal undoes that, so give the cluster up: restart no node, and keep the clients
+        // paused.
         if self.has_unfinished_fresh_round && self.must_abandon() {
             self.load.nemesis.keep_nodes_down();
             let (pause, _) = self.load.run().gate.close(Duration::ZERO).await;
@@ -151,67 +151,12 @@ impl Stage for LiveStage<'_> {
         plan.faults.is_beyond_contract || plan.system.allows_together(&faults)
     }
 
-    fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {
-        self.end_first_starts(&fault);
-        fault.at = self.journal.now();
-        // The fault may wait for a system call on certain files, such as a write to `state`. A fix
-        // of the system may write `state.tmp` instead, so that the call never comes. With
-        // `--or-rarest`, the fault then waits at the files that get this call least often.
-        if step.can_change_file {
-            fault.file = self.find_other_files(&fault).or(fault.file);
-        }
-        let id = self.journal.add(fault.clone(), step.is_held());
-
-        let mut usual_wait = TRIGGER_WITHIN;
-        if step.is_held() {
-            fault.lasts = HeldFault::ENDLESS;
-            usual_wait = HeldFault::TARGET_TIMEOUT;
-        }
-        // `--within` has two meanings. With a trigger point, it limits the wait for that point.
-        // Without one, the player has already waited that long for the fault's nodes to be free,
-        // and would have skipped the fault otherwise. The nemesis must not wait that long again.
-        let within = step.within.filter(|_| !step.may_be_skipped());
-        let wait = within.unwrap_or(usual_wait);
-        let handle = self.load.nemesis.begin(fault, id, wait);
-        self.round_faults.insert(id, handle);
-        id
+    fn start(&mut self, fault: ScheduledFault, step: &FaultStep) -> u64 {
+        self.begin_fault(fault, step)
     }
 
     fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64> {
-        let plan = self.load.plan;
-        // A fault's id is its position in the journal.
-        let (first_id, now) = (self.journal.len(), self.journal.now());
-        let mut last_end = now;
-        for mut fault in faults {
-            self.end_first_starts(&fault);
-            fault.at += self.round_began;
-            // The nemesis begins a fault at once if its time has passed. If the run saves its
-            // faults as scripts for a replay, record that real time.
-            if plan.is_recorded_as_scripts() {
-                fault.at = fault.at.max(now);
-            }
-            last_end = last_end.max(fault.end());
-            let is_held = false;
-            self.journal.add(fault, is_held);
-        }
-
-        // `window` has the latest times at which a fault that waits for its trigger may still
-        // begin. A load ends with a quiet time, so faults on nodes and links must begin before
-        // `quiet`. Requests such as a change of members disturb little, and may begin until `end`.
-        let mut window = plan.fault_window();
-        // That window is for the whole load. These faults need their own if a check follows each
-        // round (`is_paced`), or if they end later than the load was planned to.
-        if plan.is_paced() || last_end > window.quiet {
-            let quiet = last_end + within.unwrap_or(TRIGGER_WITHIN);
-            let end = quiet + plan.deadlines.overtime();
-            window = FaultWindow { quiet, end };
-        }
-
-        let (schedule, part) = (&self.journal.schedule, first_id..self.journal.len());
-        let ids = first_id as u64..part.end as u64;
-        let handles = self.load.nemesis.begin_part(schedule, part, now, window);
-        self.round_faults.extend(ids.clone().zip(handles));
-        ids
+        self.begin_timed_faults(faults, within)
     }
 
     fn release(&mut self, id: u64) {
@@ -238,8 +183,8 @@ impl Stage for LiveStage<'_> {
     fn explain_no_effect(&self, report: &FaultReport) -> Miss {
         let is_installed = report.outcome == Outcome::Installed;
         let is_between_services = report.fault == FaultKind::Partition && self.layout.is_composed();
-        // With a given list of scripts (a playlist), the user has asked for this very fault. Its
-        // miss counts, with the nemesis's own reason.
+        // In a script from a file (a `playlist`), the user has asked for this very fault. Its miss
+        // counts, with the nemesis's own reason.
         if let (Some(_), Some(reason)) = (&self.load.plan.faults.playlist, &report.reason) {
             Miss::Goal(reason.clone())
         } else if report.has_missed_moment() {
@@ -304,17 +249,7 @@ impl Stage for LiveStage<'_> {
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
         let (plan, run) = (self.load.plan, self.load.run());
 
-        // The other nodes must serve under this fault in two cases:
-        //
-        // 1. It is the schedule's `last` fault, which the scenario `minority-down` injects. That
-        //    fault is tested even if it exceeds the contract, because the verdict later excuses
-        //    violations under such faults. A script from a file may have this step for another
-        //    fault, so there the targets must match.
-        // 2. The contract promises it.
-        let is_this_fault =
-            |last: &LastFault| plan.faults.playlist.is_none() || last.targets == fault.targets;
-        let scheduled = self.journal.schedule.last.clone().filter(is_this_fault);
-        let Some(to_survive) = scheduled.or_else(|| plan.promised_survival(fault)) else {
+        let Some(to_survive) = self.fault_to_survive(fault) else {
             return Err(Miss::NotApplicable("needs nodes that it can spare"));
         };
 

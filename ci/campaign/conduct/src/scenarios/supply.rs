@@ -1,13 +1,17 @@
 //! Decides the order in which a load gets its *scripts*, the lists of steps that its rounds play.
 //! `LoadSupply` has a queue of sources, and takes rounds from the first until that is used up.
 //!
-//! *Make-up* repeats random faults that tested too little. In *minority down*, a few nodes stay
-//! broken while the others must serve. *Last jobs* is only for the workload `jobs`: a fault on the
-//! job queue, after which no client sends a request.
+//! | source | rounds | in the queue |
+//! |---|---|---|
+//! | warm-up | no faults | if the load is *paced*: each fault waits until the system works again |
+//! | main | a campaign file, or else Tribunal's scenarios, or else a schedule | always |
+//! | rest of the time | no faults | if the load is paced |
+//! | make-up | a fault again, if its kind had no effect or no operation succeeded under any fault | if the faults are generated |
+//! | minority down | a few nodes stay broken, while the others must serve | if the schedule has such a fault |
+//! | last jobs | a fault on a job queue, which no request follows | with the workload `jobs` and Tribunal's scenarios |
 //!
-//! ```text
-//!   warm-up ── scenarios, a file or a schedule ── rest of the time ── make-up ── minority down ── last jobs
-//! ```
+//! If the workload `jobs` has scheduled faults but none of Tribunal's scenarios, the rest of the
+//! time and the make-up are left out.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -41,8 +45,8 @@ pub struct LoadSupply<'a> {
     repeated_failovers: usize,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
-    /// The uptime of the load. It is taken when the minority goes down, which is no part of the
-    /// planned load.
+    /// The uptime of the load before its closing round with a minority down, which is no part of
+    /// the planned load.
     pub uptime: Option<LoadUptime>,
 }
 
@@ -56,7 +60,8 @@ enum Source<'a> {
     /// A schedule: faults with their times, from a file or generated at random.
     Timed(TimedScripts),
     MakeUp(MakeUpScripts),
-    /// The fault that keeps a minority down. `None` once it has been taken, or if there is none.
+    /// The fault that keeps a minority down: the planned fault, or the fault of a missed failover.
+    /// `None` once it has been taken, or if there is none.
     MinorityDown(Option<LastFault>),
 }
 
@@ -73,24 +78,13 @@ impl<'a> LoadSupply<'a> {
         let (generates_faults, generates_scenarios) = (faults.is_drawn(), faults.has_scripts());
         // True if the user's tests may fail under a fault, and must pass again after it.
         let tests_must_recover = load.tests.is_some_and(|it| it.shows_recovery_only());
-        // In a paced load, each fault waits until the system works again.
         let is_paced = load.plan.is_paced() || has_jobs || tests_must_recover;
 
         let mut sources = VecDeque::new();
         if is_paced {
             sources.push_back(Source::Calm(Some(warm_up(stage))));
         }
-        sources.push_back(match &faults.playlist {
-            Some(playlist) => Source::Listed(ListedScripts::new(playlist, load.plan, load.run())),
-            None if generates_scenarios => {
-                Source::Generated(Box::new(GeneratedScripts::of_load(stage)))
-            }
-            None if is_paced => Source::Timed(stage.pace(planned)),
-            None => Source::Timed(TimedScripts::as_written(
-                planned,
-                load.plan.recovery_limit(),
-            )),
-        });
+        sources.push_back(main_source(stage, is_paced));
 
         // With the workload `jobs`, no request may follow the last fault. It could wake up a job
         // queue that has lost its last jobs, and hide the loss. Generated scenarios bring their own
@@ -123,15 +117,60 @@ impl<'a> LoadSupply<'a> {
 
     fn take_minority_down(&mut self, stage: &mut LiveStage<'_>, last: LastFault) -> Round {
         // If no other source follows, the planned load is over, and this round is a phase of its
-        // own. Otherwise it is an ordinary round, as when a file goes on after a missed failover.
-        if self.sources.len() == 1 {
+        // own. If last jobs or more scripts of a file follow, it is an ordinary round of the load.
+        let is_last_source = self.sources.len() == 1;
+        if is_last_source {
             self.uptime = Some(stage.load.uptime());
             stage.load.run().enter_phase(Phase::MinorityDown);
         }
         let script = minority_down(&last);
         stage.journal.note_last(last);
+        // The round begins only once the clusters have steady leaders.
         Round::new(script, Timing::AfterElections)
     }
+
+    /// Queues a round of `minority-down` if the other nodes have not taken over as promised. That
+    /// round takes the same nodes down again, and decides between invalid and unknown.
+    fn repeat_missed_failover(&mut self, stage: &LiveStage<'_>) {
+        let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) else {
+            return;
+        };
+        self.repeated_failovers += 1;
+
+        // The run cannot be valid any more, so drop all other rounds. Only the scripts of a
+        // campaign file continue, because a later round may still show a violation.
+        let has_scripts_of_file = stage.load.plan.faults.playlist.is_some();
+        if !has_scripts_of_file || self.repeated_failovers >= MISSED_FAILOVERS_MAX {
+            self.sources.clear();
+        }
+        self.sources
+            .push_front(Source::MinorityDown(Some(missed.fault.clone())));
+    }
+}
+
+/// Returns the source of the faults that the run is about.
+fn main_source<'a>(stage: &LiveStage<'a>, is_paced: bool) -> Source<'a> {
+    let (load, schedule) = (stage.load, &stage.journal.planned);
+    if let Some(campaign_file) = &load.plan.faults.playlist {
+        return Source::Listed(ListedScripts::new(campaign_file, load.plan, load.run()));
+    }
+    let generates_scenarios = load.plan.faults.has_scripts();
+    if generates_scenarios {
+        return Source::Generated(Box::new(GeneratedScripts::of_load(stage)));
+    }
+    if is_paced {
+        return Source::Timed(stage.pace(schedule));
+    }
+    Source::Timed(TimedScripts::as_written(
+        schedule,
+        load.plan.recovery_limit(),
+    ))
+}
+
+/// Returns the reason why the run has tested less than a campaign file's scripts ask for, if it
+/// has.
+fn why_untested(scripts: &ListedScripts<'_>, stage: &LiveStage<'_>) -> Option<String> {
+    scripts.describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds())
 }
 
 fn warm_up(stage: &LiveStage<'_>) -> Round {
@@ -168,8 +207,7 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
 
             // The source is used up. If it was a list whose scripts are untested, end the load.
             if let Some(Source::Listed(scripts)) = self.sources.pop_front() {
-                self.unreached = scripts
-                    .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
+                self.unreached = why_untested(&scripts, stage);
                 if self.unreached.is_some() {
                     return None;
                 }
@@ -187,30 +225,15 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
                 );
                 let is_missed = result.is_err();
                 scripts.note_result(stage, result);
-                // After an abandoned round, no further round follows, so note the reason now.
+                // If the round stopped halfway and the cluster was given up, `next_round` is not
+                // called again. So note the reason here.
                 if is_missed && stage.abandonment.is_some() {
-                    self.unreached = scripts
-                        .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
+                    self.unreached = why_untested(scripts, stage);
                 }
             }
             _ => {}
         }
-
-        // After a missed failover, take the same nodes down again in the next round.
-        if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
-            self.repeated_failovers += 1;
-
-            // Usually nothing follows that round, because the run cannot be valid any more. If the
-            // other nodes again do not serve, that is a violation. If they do, the first miss still
-            // makes the verdict unknown. Only the scripts of a campaign file continue, because a
-            // later round may still show a violation.
-            let has_scripts_of_file = stage.load.plan.faults.playlist.is_some();
-            if !has_scripts_of_file || self.repeated_failovers >= MISSED_FAILOVERS_MAX {
-                self.sources.clear();
-            }
-            self.sources
-                .push_front(Source::MinorityDown(Some(missed.fault.clone())));
-        }
+        self.repeat_missed_failover(stage);
     }
 
     fn has_more_faults(&self, stage: &LiveStage<'a>) -> bool {

@@ -7,13 +7,8 @@
 //!
 //! A crash and a failover are *essential*: a default run that misses one has tested too little
 //! (`find_missed_essentials`).
-//!
-//! Without a `leader` probe, `failover` hits the nodes in turn, and the leader must be inferred:
-//!
-//! - If no write stalls, the node may have been a follower. Such turns count as one failover once
-//!   every node has had one.
-//! - If no other node takes over, the node must have been the leader, because a system can do
-//!   without a follower. The failover has then failed, whatever the turns at other nodes did.
+
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,126 +16,19 @@ use tribunal_plan::Plan;
 use tribunal_plan::scenarios::OnlyRandom;
 use tribunal_record::course::Course;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult, describe_unreached};
+use tribunal_scripts::Playlist;
 use tribunal_scripts::player::Miss;
-use tribunal_scripts::scenarios::{
-    Essential, Evidence, Layout, MINORITY_DOWN, RANDOM, SCRIPTED, Scenario,
-};
+use tribunal_scripts::scenarios::{Layout, MINORITY_DOWN, RANDOM, SCRIPTED, Scenario};
 
-const ENDED_EARLY: &str = "the run ended early";
+pub use self::turns::Turns;
+
+/// The reason why a scenario was not tried in a run that a soak has limited to the scenario `walk`.
+const LEFT_TO_OTHER_RUNS: OnlyRandom = OnlyRandom::Soak;
 
 /// The turns by scenario, and then by the position of a service in the `Layout`, which lists the
 /// system's services. A scenario that hits the whole system has no position.
 #[derive(Default)]
 pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
-
-/// The results of one scenario's turns at one service.
-#[derive(Default)]
-pub struct Turns {
-    /// Set for a crash and a failover, which every service must have.
-    essential: Option<Essential>,
-    /// The number of turns that reached the goal.
-    reached: u64,
-    /// The number of failover turns without a stall that have not been counted in `reached` yet.
-    unnoticed: usize,
-    /// The reason of the first miss in a turn that must have hit the leader.
-    miss_at_leader: Option<String>,
-    /// The reason of the first other miss in a turn that should have worked.
-    first_miss: Option<String>,
-    /// The reason why the scenario has nothing to hit in this run.
-    not_applicable: Option<String>,
-    /// An event that the turns are meant to cause but cannot force, such as a client's timeout.
-    wanted_evidence: Option<Evidence>,
-    has_evidence: bool,
-}
-
-impl Turns {
-    pub fn add(&mut self, result: Result<(), Miss>) {
-        let Err(miss) = result else {
-            self.reached += 1;
-            return;
-        };
-        let reason = match miss {
-            Miss::Goal(_) | Miss::NoTime => &mut self.first_miss,
-            Miss::AtLeader(_) => &mut self.miss_at_leader,
-            Miss::NotApplicable(_) => &mut self.not_applicable,
-        };
-        reason.get_or_insert(miss.reason().to_owned());
-    }
-
-    /// Counts a failover that caused no stall. Without a probe, the leader has surely been hit only
-    /// when every node has.
-    pub fn add_unnoticed_failover(&mut self, nodes: usize) {
-        self.unnoticed += 1;
-        if self.unnoticed == nodes {
-            self.unnoticed = 0;
-            self.reached += 1;
-        }
-    }
-
-    pub fn add_evidence(&mut self, evidence: Evidence, is_seen: bool) {
-        self.wanted_evidence = Some(evidence);
-        self.has_evidence |= is_seen;
-    }
-
-    /// Returns how often the goal was reached. After a miss at the leader, rounds at other nodes
-    /// prove nothing.
-    fn times(&self) -> u64 {
-        if self.miss_at_leader.is_some() {
-            0
-        } else {
-            self.reached
-        }
-    }
-
-    fn miss(&self) -> Option<&str> {
-        self.miss_at_leader
-            .as_deref()
-            .or(self.first_miss.as_deref())
-    }
-
-    fn is_missed(&self) -> bool {
-        self.times() == 0 && self.miss().is_some()
-    }
-
-    /// Returns whether this service has missed a crash or a failover that every run must have.
-    fn lacks_essential(&self, plan: &Plan, layout: &Layout, position: usize) -> bool {
-        let service = &layout.services[position];
-        match self.essential {
-            Some(Essential::Crash) => {
-                // A service that neither clients nor other services call may have ended for good,
-                // as a job does. It need not be crashed.
-                let is_called = service.has_clients || !service.callers.is_empty();
-                // A crash reaches its goal only if a write was under way. A turn without a write is
-                // no miss either, because the service may have no part in writes. But the service
-                // that the workload's clients use does have one, so some turn must reach the goal.
-                let lacks_writes = service.has_clients && layout.has_workload && self.times() == 0;
-                (self.is_missed() && is_called) || lacks_writes
-            }
-            Some(Essential::Failover) => self.is_missed() && plan.promises_failover_of(service),
-            None => false,
-        }
-    }
-
-    fn report(&self, name: &str) -> ScenarioReport {
-        let mut lack = None;
-        if !self.has_evidence {
-            lack = self.wanted_evidence.map(Evidence::describe_lack);
-        }
-        let (result, reason) = match (self.times(), self.miss(), self.not_applicable.as_deref()) {
-            (1.., miss, _) => (ScenarioResult::Reached, miss.or(lack)),
-            (0, Some(miss), _) => (ScenarioResult::NotReached, Some(miss)),
-            (0, None, Some(why)) => (ScenarioResult::NotTried, Some(why)),
-            (0, None, None) => (ScenarioResult::NotReached, lack.or(Some(ENDED_EARLY))),
-        };
-        ScenarioReport {
-            name: name.to_owned(),
-            result,
-            times: self.times(),
-            reason: reason.map(str::to_owned),
-            services: Vec::new(),
-        }
-    }
-}
 
 impl ScenarioTally {
     /// Counts a turn that belongs to no single service.
@@ -195,53 +83,74 @@ impl ScenarioTally {
     /// a file.
     pub fn into_reports(mut self, plan: &Plan, course: &Course) -> Vec<ScenarioReport> {
         let layout = plan.layout();
-        // The scenarios of a campaign file are reported under their own names, each name once.
         if let Some(playlist) = &plan.faults.playlist {
-            let mut known = BTreeSet::new();
-            let names = playlist.scripts.iter().map(|it| &it.name);
-            let distinct = names.filter(|name| known.insert(*name));
-            return distinct.map(|name| self.report(name, &layout)).collect();
+            return self.reports_of_file(playlist, &layout);
         }
         let generates_faults = plan.faults.is_drawn();
         if !generates_faults || plan.faults.kinds.0.is_empty() {
             return Vec::new();
         }
 
-        // A soak may limit this run mostly to the scenario `walk`, and leave the other scenarios to
-        // its other runs.
-        // `OnlyRandom::Soak` is the text that says so.
-        let (is_only_walk, left_to_other_runs) = (plan.faults.is_only_walk, OnlyRandom::Soak);
+        self.explain_untried_scenarios(plan, &layout);
+        self.count_random_faults(plan, course);
+        self.count_minority_down(plan, course);
 
-        // Give a reason for each of Tribunal's scenarios (`SCRIPTED`) that could not be tried.
+        let names = SCRIPTED
+            .iter()
+            .filter(|it| (it.is_listed)(&layout))
+            .map(|it| it.name)
+            .chain([RANDOM, MINORITY_DOWN]);
+        names.map(|name| self.report(name, &layout)).collect()
+    }
+
+    /// Reports the scenarios of a campaign file under their own names, each name once.
+    fn reports_of_file(&self, playlist: &Playlist, layout: &Layout) -> Vec<ScenarioReport> {
+        let mut known = BTreeSet::new();
+        let names = playlist.scripts.iter().map(|it| &it.name);
+        let distinct = names.filter(|name| known.insert(*name));
+        distinct.map(|name| self.report(name, layout)).collect()
+    }
+
+    /// Gives a reason for each of Tribunal's scenarios (`SCRIPTED`) that could not be tried.
+    fn explain_untried_scenarios(&mut self, plan: &Plan, layout: &Layout) {
         for scenario in &SCRIPTED {
             let name = scenario.name;
-            match ((scenario.attempts)(&layout), plan.faults.only_random) {
-                // The system does not fit the scenario.
-                (Err(obstacle), _) => self.rule_out(name, obstacle),
-                // The run has random faults and no scenarios, for lack of time or for another
-                // reason.
-                (Ok(_), Some(OnlyRandom::ShortTime)) => self.add(name, Err(Miss::NoTime)),
-                (Ok(_), Some(why)) => self.rule_out(name, why),
-                (Ok(_), None) if is_only_walk && !self.0.contains_key(name) => {
-                    self.rule_out(name, left_to_other_runs)
+            // The system may not fit the scenario.
+            if let Err(obstacle) = (scenario.attempts)(layout) {
+                self.rule_out(name, obstacle);
+                continue;
+            }
+
+            // `only_random` is set if the run has random faults and no scenarios at all.
+            match plan.faults.only_random {
+                Some(OnlyRandom::ShortTime) => self.add(name, Err(Miss::NoTime)),
+                Some(why) => self.rule_out(name, why),
+                None if plan.faults.is_only_walk && !self.0.contains_key(name) => {
+                    self.rule_out(name, LEFT_TO_OTHER_RUNS)
                 }
-                (Ok(_), None) => {}
+                None => {}
             }
         }
+    }
 
-        // Random faults are listed as the scenario `random`. In a run with scenarios, its turns
-        // have been counted already. In a run without, the whole load counts as its one turn.
-        if is_only_walk {
-            self.rule_out(RANDOM, left_to_other_runs);
-        } else if !plan.faults.has_scripts() {
+    /// Random faults are listed as the scenario `random`. In a run with scenarios, its turns have
+    /// been counted already. In a run without, the whole load counts as its one turn.
+    fn count_random_faults(&mut self, plan: &Plan, course: &Course) {
+        let has_scenarios = plan.faults.has_scripts();
+        if plan.faults.is_only_walk {
+            self.rule_out(RANDOM, LEFT_TO_OTHER_RUNS);
+        } else if !has_scenarios {
             self.add(
                 RANDOM,
                 require_effect(course.faults.iter().any(|it| it.effective)),
             );
         }
+    }
 
-        // Add the scenario `minority-down`, in which the other nodes must serve while a few stay
-        // broken. `survivors` is the result of waiting for that, and `missing` what did not work.
+    /// Counts the scenario `minority-down`, in which the other nodes must serve while a few stay
+    /// broken. `survivors` is the result of waiting for that, and `missing` lists what did not
+    /// work.
+    fn count_minority_down(&mut self, plan: &Plan, course: &Course) {
         match (plan.minority_fault(), &course.survivors) {
             (Err(obstacle), _) => self.rule_out(MINORITY_DOWN, obstacle),
             (Ok(_), Some(survivors)) if survivors.missing.is_empty() => {
@@ -250,20 +159,13 @@ impl ScenarioTally {
             (Ok(_), Some(survivors)) => {
                 self.add(MINORITY_DOWN, Err(Miss::Goal(survivors.missing.join(", "))))
             }
+            // The load played this round too. The wait follows only a fault that has taken effect.
             (Ok(_), None) if course.has_had_all_rounds() => {
-                // The load played this round too, but never got from its fault to the wait. So the
-                // fault must have had no effect.
-                self.add(MINORITY_DOWN, require_effect(false))
+                self.add(MINORITY_DOWN, Err(no_effect()))
             }
+            // The load ended before this round.
             (Ok(_), None) => {}
         }
-
-        let names = SCRIPTED
-            .iter()
-            .filter(|it| (it.is_listed)(&layout))
-            .map(|it| it.name)
-            .chain([RANDOM, MINORITY_DOWN]);
-        names.map(|name| self.report(name, &layout)).collect()
     }
 
     /// Records why a scenario was not tried.
@@ -288,18 +190,22 @@ impl ScenarioTally {
             return Turns::default().report(name);
         };
 
-        let mut services = Vec::new();
-        for (service, turns) in all {
-            match service {
-                Some(position) if layout.is_composed() => {
-                    services.push(turns.report(&layout.services[*position].name))
-                }
-                // The system has one service, or this entry is for the whole system, which sorts
-                // first. Either way, the entry stands for the scenario.
-                _ => return turns.report(name),
-            }
+        // A tally for the whole system stands for the scenario, whatever single services have.
+        if let Some(of_system) = all.get(&None) {
+            return of_system.report(name);
+        }
+        if !layout.is_composed()
+            && let Some(of_only_service) = all.values().next()
+        {
+            return of_only_service.report(name);
         }
 
+        let mut services = Vec::new();
+        for (position, turns) in all {
+            if let Some(position) = position {
+                services.push(turns.report(&layout.services[*position].name));
+            }
+        }
         let mut report = ScenarioReport::of_services(name, services);
         // An essential scenario must be reached at every service.
         if all
@@ -316,7 +222,11 @@ pub(super) fn require_effect(has_effect: bool) -> Result<(), Miss> {
     if has_effect {
         return Ok(());
     }
-    Err(Miss::Goal("no fault took effect".to_owned()))
+    Err(no_effect())
+}
+
+fn no_effect() -> Miss {
+    Miss::Goal("no fault took effect".to_owned())
 }
 
 #[cfg(test)]
@@ -410,17 +320,5 @@ mod tests {
             tally.at(FAILOVER, 0).add_unnoticed_failover(3);
         }
         assert!(!tally.is_open(FAILOVER.name, 0));
-    }
-
-    #[test]
-    fn evidence_is_missing_until_any_turn_has_had_it() {
-        let mut turns = Turns::default();
-        turns.add(Ok(()));
-        turns.add_evidence(Evidence::Timeout, false);
-        assert_eq!(turns.report("stall").reason.unwrap(), "no caller timed out");
-
-        turns.add_evidence(Evidence::Timeout, true);
-        turns.add_evidence(Evidence::Timeout, false);
-        assert_eq!(turns.report("stall").reason, None);
     }
 }

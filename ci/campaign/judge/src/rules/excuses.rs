@@ -1,4 +1,8 @@
 //! The circumstances in which a violation proves nothing against the system.
+//!
+//! Each rule of the parent module lists the excuses for its violation, in the order in which they
+//! are tried. `NotHealed`, `CameBack`, `Damage` and `Reconfigured` excuse only outages. The other
+//! three can also excuse other violations, such as a failed test.
 
 use std::time::Duration;
 
@@ -67,12 +71,7 @@ impl Excuse {
         match self {
             Excuse::NotHealed => find_unhealed(course),
             Excuse::CameBack => find_late_recovery(check, case),
-            // A built-in node has no operator: it serves, or it exits.
-            Excuse::Damage | Excuse::Reconfigured
-                if case.plan.system.info.is_built_in() && course.is_healed() =>
-            {
-                None
-            }
+            Excuse::Damage | Excuse::Reconfigured if must_recover_unaided(case) => None,
             Excuse::Damage => find_lasting_fault(check, case, may_have_damaged),
             Excuse::Reconfigured => find_lasting_fault(check, case, can_reconfigure),
             Excuse::Overload => overload::excuse(check, case.record),
@@ -97,7 +96,10 @@ fn find_unhealed(course: &Course) -> Option<Failure> {
 
 fn find_late_recovery(check: &Check, case: &Case<'_>) -> Option<Failure> {
     let (course, nodes) = (&case.record.course, case.plan.system.client_nodes());
-    if course.recovered.is_none() || !does_any_serve(course.unanswered.as_ref()?, nodes.into()) {
+    let has_served_after_heal = course.recovered.is_some();
+    // `unanswered` lists the nodes that missed final reads. It is `None` if the run ended earlier.
+    let missed_reads = course.unanswered.as_ref()?;
+    if !has_served_after_heal || !does_any_serve(missed_reads, nodes.into()) {
         return None;
     }
     let why = format!(
@@ -107,18 +109,26 @@ fn find_late_recovery(check: &Check, case: &Case<'_>) -> Option<Failure> {
     Some(FailureKind::LateRecovery.because(why))
 }
 
-/// Returns an excuse if a fault for which `may_last` holds could have left a node in need of an
-/// operator.
+/// Returns whether the nodes cannot be waiting for an operator. A built-in node has none: it
+/// serves, or it exits. That argument needs a complete heal, with every node running again.
+fn must_recover_unaided(case: &Case<'_>) -> bool {
+    case.plan.system.info.is_built_in() && case.record.course.is_healed()
+}
+
+/// Returns an excuse for an outage, if a fault for which `may_last` holds could have left a node in
+/// need of an operator.
 fn find_lasting_fault(
     check: &Check,
     case: &Case<'_>,
     may_last: fn(&FaultReport) -> bool,
 ) -> Option<Failure> {
+    let course = &case.record.course;
+    let outage = Outage::of(case.plan, course)?;
+
     // For a hung node or failing operations, consider every fault of the run. A node may come upon
     // old damage at any restart, and then wait or only read. For any other outage, such as failing
     // reads, consider only the faults since the system last recovered from a round.
-    let course = &case.record.course;
-    let since = match Outage::of(case.plan, course)? {
+    let since = match outage {
         Outage::HungNode | Outage::Operation => Duration::ZERO,
         _ => course.last_recovery,
     };
@@ -131,10 +141,14 @@ fn find_lasting_fault(
 }
 
 fn may_have_damaged(fault: &FaultReport) -> bool {
-    // `Maybe` marks the faults that make a node's system calls fail.
-    let can_damage =
-        fault.fault.info().ends == ExitEffect::Maybe || fault.fault == FaultKind::Damage;
+    let can_damage = fails_system_calls(fault.fault) || fault.fault == FaultKind::Damage;
     can_damage && may_have_hit(fault)
+}
+
+/// Returns whether a fault makes a node's system calls fail. A node may exit on such an error or
+/// carry on, so these are the faults that *may* end it.
+fn fails_system_calls(kind: FaultKind) -> bool {
+    kind.info().ends == ExitEffect::Maybe
 }
 
 /// Returns whether a fault can change a node's configuration. Even a request that has failed may

@@ -8,6 +8,8 @@
 //! faults can hit. An edge is all connections to one service, from another service or from the
 //! clients. A web application may have the edges clients → app and app → db.
 
+use std::time::Duration;
+
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
 use tribunal_catalog::SystemSource;
@@ -32,18 +34,19 @@ impl Plan {
     }
 
     pub fn layout(&self) -> Layout {
-        // The pairs of services in which one connected to the other while the system started.
+        // The pairs of services in which one connected to the other while the system started. They
+        // give each service its callers, whether or not faults may hit those connections.
         let observed_edges = self.observed_edges();
         // Each service, with a plan for a system of only that service.
         let all = self.system.services_alone();
-        let services = all
-            .iter()
-            .map(|(service, alone)| service_layout(self, service, alone, &observed_edges));
+        let services = all.iter().map(|(service, service_plan)| {
+            service_layout(self, service, service_plan, &observed_edges)
+        });
         let services: Vec<ServiceLayout> = services.collect();
 
-        // For contention, extra clients race for the same keys. They must be allowed to exceed the
-        // run's rate, and the workload must have such keys (`has_contests`).
-        let can_exceed_rate = self.faults.has_bursts;
+        // In a scenario's step `load contention`, extra clients race for the same keys. That needs
+        // a workload with such keys, and clients that may exceed the run's rate for a while.
+        let can_contend = self.faults.has_bursts && self.has_contests();
         // `Switch` is the virtual network. A run that uses it executes inside network namespaces of
         // its own, so `is_inside` shows whether `--net auto` has chosen it.
         let has_virtual_network = match self.system.net {
@@ -58,35 +61,42 @@ impl Plan {
             kinds: self.faults.kinds.0.clone(),
             has_workload: !self.load.workload.has_only_tests(),
             has_jobs: self.load.workload.has_jobs(),
-            can_contend: can_exceed_rate && self.has_contests(),
+            can_contend,
             has_slow_disks: self.system.disk_delay.is_some_and(|it| !it.0.is_zero()),
-            // Scenarios take this for the nodes' longest timer. `--set` may add a longer one, such
-            // as a lease, so it is unknown then.
-            election_timeout: match self.system.election_timeout {
-                Some(time) if self.system.set.is_empty() => Some(time.0),
-                _ => None,
-            },
+            election_timeout: longest_known_timer(&self.system),
             has_switch: has_virtual_network,
         }
     }
 }
 
-/// Describes one service. `alone` is the plan for a system of only that service.
+/// Returns the longest timer of the nodes, if it is known. In a built-in system, that is the
+/// election timeout. But any `--set` might turn on a longer timer, such as a lease.
+fn longest_known_timer(system: &SystemPlan) -> Option<Duration> {
+    if !system.set.is_empty() {
+        return None;
+    }
+    system.election_timeout.map(|time| time.0)
+}
+
+/// Describes one service. `service_plan` is the plan for a system of only that service.
 fn service_layout(
     plan: &Plan,
     service: &StackService,
-    alone: &SystemPlan,
+    service_plan: &SystemPlan,
     observed_edges: &[ServiceEdge],
 ) -> ServiceLayout {
     let nodes: Vec<Node> = service.nodes().collect();
-    // `budget` has the contract's limit for each kind of fault, as a number of nodes. Say that it
-    // is one node for pauses. Usually no node may then be paused while another is killed, because
-    // all nodes that are away count. If pauses are in `by_themselves`, only paused nodes count.
-    // `--beyond-contract` lifts all limits.
+    // `budget` has the contract's limit for each kind of fault, as a number of nodes. Usually a
+    // limit counts all nodes that are away, under any fault. A manifest can mark a limit, as in
+    // `stands.pause.by-itself = "one"`, so that only paused nodes count against it. `by_themselves`
+    // lists the kinds with that mark. `--beyond-contract` lifts all limits.
     let (budget, by_themselves) = if plan.faults.is_beyond_contract {
         (Budget::default(), Vec::new())
     } else {
-        (alone.fault_budget(), alone.kinds_limited_by_themselves())
+        (
+            service_plan.fault_budget(),
+            service_plan.kinds_limited_by_themselves(),
+        )
     };
     let mut kinds = plan.kinds_for(nodes[0]);
     kinds.retain(|kind| budget.of(*kind) > 0);
@@ -104,19 +114,18 @@ fn service_layout(
         .iter()
         .filter(|edge| edge.callee == service.name);
 
-    // Only two-phase commit is known to keep each key on a single node. The condition recognises
-    // it: the main built-in protocols are Paxos, Raft, Zab and two-phase commit, and the first
-    // three have a leader.
-    let is_unreplicated = alone.info.conventions.is_main_protocol && leader.is_none();
+    // Of the main built-in protocols, Paxos, Raft and Zab have a leader.
+    let is_two_phase_commit = service_plan.info.conventions.is_main_protocol && leader.is_none();
 
     ServiceLayout {
         name: service.name.clone(),
         in_stack: service.clone(),
         has_clients: service.duty == Duty::Clients,
         is_cluster: nodes.len() > 1 && works_together,
-        is_unreplicated,
+        // No other system is known to keep each key on a single node.
+        is_unreplicated: is_two_phase_commit,
         callers: incoming.map(|edge| edge.caller.clone()).collect(),
-        spare_nodes: count_spare_nodes(alone),
+        spare_nodes: count_spare_nodes(service_plan),
         nodes,
         kinds,
         budget,
@@ -147,8 +156,9 @@ fn count_spare_nodes(service: &SystemPlan) -> usize {
 /// Returns the connections that faults can hit: between services, and from the clients to each
 /// service.
 fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
-    // Take the edges between services from the options for random faults (`stack_options`), which
-    // list each with the kinds that it may get. A plain cluster has no such options.
+    // The generator of random faults has already settled which edges between services may get which
+    // kinds, from the observed connections, `--targets` and the contracts. So take the edges from
+    // its options. A plain cluster has no such options.
     let between = plan.faults.stack_options(plan.draw_setting());
     let between = between.map_or_else(Vec::new, |options| options.edges);
 

@@ -1,6 +1,8 @@
 //! Gives a node that `tribunal crashes` has restarted time to catch up, if the user's model has
-//! stale or eventual reads. Such a read must be right in the end, but not at once. A *disk* is the
-//! set of files that one crash leaves.
+//! stale or eventual reads. Such a read must be right in the end, but not at once.
+//!
+//! A `TrialCluster` restarts on one *disk* after another, each the files that a simulated crash
+//! leaves. This file only waits, and collects responses. A checker later decides if they are wrong.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,7 +13,9 @@ use tribunal_conduct::settling::poll_interval;
 use tribunal_histories::{Event, History, Value};
 use tribunal_report::failure::FailureKind;
 
-use super::{Request, RestartFailure, TrialCluster, WRITES, describe_exit, send_requests};
+use super::requests::{FirstRequest, Request, send_requests};
+use super::start::describe_exit;
+use super::{RestartFailure, TrialCluster};
 use crate::crashes::histories::history_across;
 
 /// The time that a cluster waits for stale and eventual reads.
@@ -34,12 +38,16 @@ impl CatchUpTime {
 }
 
 impl TrialCluster {
-    /// Repeats the reads that lag behind, and adds the new responses to `answers`, which holds
-    /// those of this start. `before` is the history up to the crash, and `earlier` has the
-    /// responses of earlier starts on this disk.
+    /// Repeats the reads that lag behind, and adds the new responses to `answers`. `before` is the
+    /// history up to the crash. The nodes may be killed and started a second time on one disk, and
+    /// `earlier` then has the responses of the first start.
     ///
-    /// Returns a failure if the reads stay behind while the host is overloaded, since they then
-    /// prove nothing.
+    /// | the wait ends because | result |
+    /// |---|---|
+    /// | the reads have caught up | `None` |
+    /// | the limit has passed, or the node stops responding | `None`: the checker will see the stale reads |
+    /// | the limit has passed on an overloaded host | a failure with a `shortage`, which makes the verdict unknown |
+    /// | a node has exited | a failure |
     pub async fn catch_up(
         &mut self,
         before: &History,
@@ -91,21 +99,13 @@ impl TrialCluster {
         keys: &BTreeSet<Value>,
         node: usize,
     ) -> anyhow::Result<Option<Vec<Event>>> {
-        // The requests begin with the writes, which must not be repeated.
-        let reads = self.requests.iter().skip(WRITES);
-        let reads = reads.filter(|(_, key, _)| keys.contains(key));
+        let reads = self.reads().filter(|(_f, key, _value)| keys.contains(key));
         let reads: Vec<Request> = reads.cloned().collect();
 
         // `send_requests` notes here why it is still waiting. Nothing reports that reason.
         let obstacle = Default::default();
-        let begins_with_write = false;
-        let sending = send_requests(
-            &self.running.live.run,
-            reads,
-            begins_with_write,
-            node,
-            &obstacle,
-        );
+        let run = &self.running.live.run;
+        let sending = send_requests(run, reads, FirstRequest::Read, node, &obstacle);
         match timeout(self.restart_limit(), sending).await {
             Ok(sent) => sent.map(|()| Some(self.events.try_iter().collect())),
             Err(_) => Ok(None),
@@ -119,7 +119,7 @@ fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<RestartFailure> {
     let shortage = watch.finish().shortage(&(began..Instant::now()))?;
     Some(RestartFailure {
         failure: FailureKind::NoRecovery.because("A read was not right within `limits.settle`"),
-        // The wait was not cut short of the system's limit.
+        // This flag matters only for a violation, and a failure with a shortage is never one.
         is_early_timeout: false,
         shortage: Some(shortage),
     })
