@@ -1,26 +1,17 @@
 //! The file `SYSTEM.moments.json`, in which a soak keeps what it has learnt, so that the next soak
 //! can go on from there.
 //!
-//! A soak looks for rare trigger points, which the code calls *moments*, and injects faults at
-//! them. For example, n3 returns after 12 s and creates a snapshot file. Meanwhile it writes to its
-//! log, as it always does. The soak remembers that as a `Situation`, so that it can repeat it:
+//! A soak looks for rare trigger points (`Moment`s), and injects faults at them. For example, n3
+//! returns after 12 s and creates a snapshot file. The memory then has:
 //!
-//! ```text
-//! lead      n3 returns after 12 s    the conditions to repeat
-//! targets   create snap/tmp*         a moment that followed; `is_own`
-//!           write wal/*              another; `since`: create snap/tmp*
-//! ```
+//! - A `MomentRecord` for the creation of that file, which says how rare it is.
+//! - A `Situation`, which says how to reach it again: keep n3 away for 12 s.
 //!
-//! The situation *owns* the first target: it is the soak's way to reach that moment, usually
-//! because it showed the moment first. The second target is common, and is of interest here only
-//! because it follows the first.
-//!
-//! Apart from the situations, each moment has one `MomentRecord`, which says how rare it is.
-//!
-//! The soak decides what to add. This file reads and writes the memory, merges those of parallel
-//! soaks (`join`), and keeps it small (`forget_excess`).
+//! The soak decides what to add. This file reads and writes the memory, and merges the memories of
+//! parallel soaks. The module `limits` keeps the memory small.
 
-use std::cmp::Reverse;
+mod limits;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
@@ -39,14 +30,8 @@ const FORMAT: u32 = 1;
 
 pub const ENDING: &str = ".moments.json";
 
-/// The limits that keep the file below a few megabytes, even if all lines of a log differ. A night
-/// of etcd needs a fraction of each.
-const MOMENTS_MAX: usize = 1_500;
-const SITUATIONS_MAX: usize = 100;
-const TARGETS_MAX: usize = 150;
-
-/// After a fault has waited in vain for a target this many times in a row, its lead is no longer
-/// trusted to reach it.
+/// After a fault has waited in vain for a target this many times in a row, the situation is no
+/// longer trusted to reach it.
 const MISSES_MAX: u32 = 3;
 
 /// The greatest times that a valid file has: thirty years in all, and an hour for a restart.
@@ -62,8 +47,9 @@ pub struct MomentMemory {
     pub seconds: f64,
     /// The kinds of fault that the soaks could target at moments.
     pub faults: BTreeSet<FaultKind>,
-    /// The number of times that a soak has begun to look for moments by keeping one node away for
-    /// longer and longer. The count makes the next attempt take another node and kind of fault.
+    /// The number of *ladders* that the soaks have begun. A ladder keeps one node away for longer
+    /// and longer, to find moments. The count makes the next ladder take another node and kind of
+    /// fault.
     pub ladders: u64,
     /// The last restart that was measured, in milliseconds.
     pub restart_ms: u64,
@@ -76,13 +62,14 @@ pub struct MomentMemory {
 pub struct MomentRecord {
     #[serde(flatten)]
     pub moment: Moment,
-    /// The number of times that the moment came. Events within a tenth of a second may count as
-    /// one.
+    /// The number of times that the moment came, such as 50 for a line that n3 logs once a second
+    /// for 50 s after a restart. Events within a tenth of a second may count as one.
     pub count: u64,
-    /// The number of times that a fault, or the load of a run, led to the moment at a node. If n3
-    /// logs a line 50 times after one restart, a second apart, `count` grows by 50 and this by 1.
-    /// The fewer occasions, the rarer the moment, and the sooner the soak targets it. Runs that
-    /// repeat a lead add none, because they bring the moment about on purpose.
+    /// The number of causes that the moment has had: 1 in the example above, for the one restart. A
+    /// cause is a fault, or the load of a run, and counts once at each node.
+    ///
+    /// The fewer occasions, the rarer the moment, and the sooner the soak targets it. A run that
+    /// brings moments about on purpose adds no occasions.
     pub occasions: u64,
     /// The faults that came at the moment, in all situations together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -97,11 +84,18 @@ pub struct Tries {
     pub first_after_seconds: f64,
 }
 
-/// A lead that has shown a new moment. Later runs repeat the lead, and inject faults at its
-/// `targets`.
+/// Conditions that have shown a new moment, so that later runs repeat them. For example:
+///
+/// ```text
+/// lead      n3 returns after 12 s
+/// targets   create snap/tmp*         is_own
+///           write wal/*              since: create snap/tmp*
+/// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Situation {
+    /// The conditions that led up to the moments: a node, a load, and perhaps an outage.
     pub lead: MomentLead,
+    /// The moments at which to inject faults.
     pub targets: Vec<MomentTarget>,
 }
 
@@ -109,8 +103,11 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// True if the situation owns this moment. Otherwise the moment is a common file operation that
-    /// came while the node did something new.
+    /// True if the situation *owns* this moment: the soak keeps the situation as its way to reach
+    /// the moment. A situation owns the moments that it showed first. It also takes over a moment
+    /// that the earlier owner no longer reaches, and may own some operations of the plain load.
+    ///
+    /// False for a common file operation that came while the node did something new.
     pub is_own: bool,
     /// For such a common operation, the new one that came before it, such as the creation of the
     /// snapshot's file. A fault waits for the new operation first, so that it does not hit an
@@ -233,65 +230,6 @@ impl MomentMemory {
         });
         &mut self.situations[position]
     }
-
-    /// Drops the least useful moments, targets and situations beyond the limits.
-    pub fn forget_excess(&mut self) {
-        self.limit_moments();
-
-        let mut situations = std::mem::take(&mut self.situations);
-        // Drop the targets whose records are gone. If too many remain, prefer those that can be
-        // aimed at, then file operations (`is_on_file`), and then owned moments.
-        let can_be_aimed_at = |it: &MomentTarget| {
-            self.record_of(&it.moment)
-                .is_some_and(MomentRecord::can_be_aimed_at)
-        };
-        for Situation { targets, .. } in &mut situations {
-            targets.retain(|it| self.record_of(&it.moment).is_some());
-            if targets.len() > TARGETS_MAX {
-                targets.sort_by_key(|it| {
-                    Reverse((can_be_aimed_at(it), it.moment.is_on_file(), it.is_own))
-                });
-                targets.truncate(TARGETS_MAX);
-            }
-        }
-
-        // A situation is needed only as long as it owns a moment. If too many remain, prefer those
-        // with the rarest moments that are still to be tried.
-        situations.retain(|it| it.targets.iter().any(|target| target.is_own));
-        if situations.len() > SITUATIONS_MAX {
-            situations.sort_by_cached_key(|it| self.fewest_occasions_left(it));
-            situations.truncate(SITUATIONS_MAX);
-        }
-        self.situations = situations;
-    }
-
-    /// Keeps at most `MOMENTS_MAX` records. Prefers moments that have had a fault, then those that
-    /// can be aimed at, and then those that came most often.
-    fn limit_moments(&mut self) {
-        let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
-        self.moments.sort_by_key(|it| Reverse(worth(it)));
-        self.moments.truncate(MOMENTS_MAX);
-        // Restore the order that `position_of` relies on.
-        self.moments
-            .sort_by(|one, other| one.moment.cmp(&other.moment));
-    }
-
-    /// Returns the `occasions` of the rarest moment that is still to be tried in a situation, or
-    /// `u64::MAX` if there is none. Such a moment is owned and can be aimed at, its lead still
-    /// reaches it, and some kind of fault has not come at it yet.
-    fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
-        let is_still_to_try = |it: &&MomentTarget| {
-            let has_had_all_faults = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
-            it.is_own && it.is_reliable() && !has_had_all_faults
-        };
-        let to_try = situation.targets.iter().filter(is_still_to_try);
-        let records = to_try.filter_map(|it| self.record_of(&it.moment));
-        records
-            .filter(|it| it.can_be_aimed_at())
-            .map(|it| it.occasions)
-            .min()
-            .unwrap_or(u64::MAX)
-    }
 }
 
 impl MomentRecord {
@@ -318,7 +256,8 @@ impl Situation {
         self.targets.iter_mut().find(|it| it.moment == *moment)
     }
 
-    /// Adds a target, or merges it into the one with the same moment.
+    /// Adds a target, or merges it into the known target with the same moment. The known target
+    /// keeps its own `misses`.
     pub fn join_target(&mut self, other: MomentTarget) {
         let Some(known) = self.target_mut(&other.moment) else {
             return self.targets.push(other);
@@ -343,7 +282,7 @@ impl MomentTarget {
         }
     }
 
-    /// Returns whether the situation's lead is still trusted to reach this moment.
+    /// Returns whether the situation is still trusted to reach this moment.
     pub fn is_reliable(&self) -> bool {
         self.misses < MISSES_MAX
     }
@@ -353,40 +292,6 @@ impl MomentTarget {
 mod tests {
     use super::*;
     use crate::testing::{add, add_try, lead_at, line};
-
-    #[test]
-    fn lines_that_all_differ_neither_fill_the_file_nor_displace_a_moment_that_repeats() {
-        let mut memory = MomentMemory::new("mine".to_owned());
-        add(&mut memory, &lead_at("n1"), &line("zone moved"), 2);
-        for run in 0..2 * SITUATIONS_MAX {
-            for number in 0..20 {
-                let moment = line(&format!("said {run} {number}"));
-                add(&mut memory, &lead_at(&format!("n{run}")), &moment, 1);
-            }
-        }
-        memory.forget_excess();
-
-        assert_eq!(memory.moments().len(), MOMENTS_MAX);
-        assert!(memory.situations.len() <= SITUATIONS_MAX);
-        let kept = memory.situation_mut(&lead_at("n1"));
-        assert!(kept.target_mut(&line("zone moved")).is_some());
-    }
-
-    #[test]
-    fn a_new_lead_to_one_rare_moment_displaces_one_with_many_usual_moments() {
-        let mut memory = MomentMemory::new("mine".to_owned());
-        for run in 0..SITUATIONS_MAX {
-            for moment in [line("is up"), line("is ready")] {
-                add(&mut memory, &lead_at(&format!("n{run}")), &moment, 2);
-                memory.record_mut(&moment).occasions += 1;
-            }
-        }
-        add(&mut memory, &lead_at("rare"), &line("got a snapshot"), 2);
-        memory.forget_excess();
-
-        assert_eq!(memory.situations.len(), SITUATIONS_MAX);
-        assert!(memory.situations.iter().any(|it| it.lead.node == "rare"));
-    }
 
     #[test]
     fn shards_are_joined_without_counting_their_common_start_twice() {

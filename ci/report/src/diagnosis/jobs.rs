@@ -1,9 +1,9 @@
 //! Adds the likely cause to the report of a job that was lost, stalled or run twice.
 //!
 //! The workload `jobs` submits numbered jobs to a queue (`SUBMIT`), and later asks how often each
-//! has run (`RUNS`). The checker's counterexample is a submission and the wrong answer. That answer
-//! comes long after the harm was done, so the faults around it say nothing. This file looks at the
-//! time in which the job should have run instead.
+//! has run (`RUNS`). Both take the job's number as their argument. The checker's counterexample is
+//! a submission and the wrong answer. That answer comes long after the harm was done, so the faults
+//! around it say nothing. This file looks at the time in which the job should have run instead.
 
 use std::time::Duration;
 
@@ -23,6 +23,15 @@ const FAULTS_NAMED: usize = 2;
 /// The time by which a job may outlast a later one, since workers run several jobs at once.
 const OVERLAP_NS: u64 = 100_000_000;
 
+/// The faults that may have harmed a job.
+struct Suspects<'a> {
+    faults: Vec<&'a TimedFault>,
+    /// The beginning of the sentence that names them.
+    opening: &'static str,
+    /// The time in which the report looks for the cause.
+    time: Span,
+}
+
 /// Appends a sentence such as "While it was under way, n1 was killed at 3.2 s." to the headline,
 /// and puts those faults among the example's steps. Does nothing if the proof is not about a job,
 /// or no fault came early enough.
@@ -36,44 +45,53 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
         return;
     };
 
-    // Name the first faults while the job was under way, or else the last one before it.
     let under_way = time_under_way(scene.history, submit);
     let faults = TimedFault::all_of_history(scene.history);
-    let early_enough = faults.iter().filter(|it| it.time.start <= under_way.end);
-    let mut named = Vec::from_iter(
-        early_enough
-            .clone()
-            .filter(|it| it.time.end >= under_way.start)
-            .take(FAULTS_NAMED),
-    );
-    let mut opening = "While it was under way";
-    if named.is_empty() {
-        opening = "Before it was submitted";
-        named.extend(early_enough.max_by_key(|it| it.time.end));
-    }
-    let (Some(first), Some(last)) = (named.first(), named.last()) else {
+    let Some(suspects) = find_suspects(&faults, &under_way) else {
         return;
     };
-
     diagnosis.headline.text += &format!(
-        " {opening}, {}.",
-        joined(named.iter().map(|it| describe(it)), ", and ")
+        " {}, {}.",
+        suspects.opening,
+        joined(suspects.faults.iter().map(|it| describe(it)), ", and ")
     );
 
-    // The trail is the time in which the report looks for the cause. It runs from the submission to
-    // the end of the named faults, but no longer than the job was under way. For an earlier fault,
-    // it runs from that fault's end to the submission. `Trail::before` moves the start back if the
-    // trail is very short.
-    let from = under_way.start.min(first.time.end);
-    let until = under_way.end.min(last.time.end).max(under_way.start);
-    let trail = Trail::before(Duration::from_nanos(from)..Duration::from_nanos(until));
+    // `Trail::before` moves the start back if the time is very short.
+    let Span { start, end } = suspects.time;
+    let trail = Trail::before(Duration::from_nanos(start)..Duration::from_nanos(end));
 
     let example = &mut diagnosis.anomalies.examples[0];
     example.says.clone_from(&diagnosis.headline.text);
-    // Show these steps even if the checker prints its own counterexample, which lacks the faults.
-    diagnosis.anomalies.are_steps_drawn = false;
     example.steps = timeline::steps(scene, &operations, Some(&trail));
+    // The steps have faults that the checker's own drawing lacks, so it cannot replace them.
+    diagnosis.anomalies.are_steps_drawn = false;
     diagnosis.trail = Some(trail);
+}
+
+/// Returns the first faults while the job was under way, or else the last fault before that.
+fn find_suspects<'a>(faults: &'a [TimedFault], under_way: &Span) -> Option<Suspects<'a>> {
+    let early_enough = faults.iter().filter(|it| it.time.start <= under_way.end);
+    let overlapping = early_enough
+        .clone()
+        .filter(|it| it.time.end >= under_way.start);
+    let mut named = Vec::from_iter(overlapping.take(FAULTS_NAMED));
+    if let Some(last) = named.last() {
+        // Look from the submission to the end of these faults, while the job was under way.
+        let until = under_way.end.min(last.time.end).max(under_way.start);
+        return Some(Suspects {
+            faults: named,
+            opening: "While it was under way",
+            time: under_way.start..until,
+        });
+    }
+
+    let last_before = early_enough.max_by_key(|it| it.time.end)?;
+    named.push(last_before);
+    Some(Suspects {
+        faults: named,
+        opening: "Before it was submitted",
+        time: last_before.time.end..under_way.start,
+    })
 }
 
 /// Returns the span from the submission of a job until a later job is seen to have run. By then,
@@ -82,11 +100,11 @@ fn time_under_way(history: &History, submit: &Operation) -> Span {
     let operations = history.operations().unwrap_or_default();
     let overtaking = operations.iter().find(|read| {
         let has_run = matches!(&read.outcome, Outcome::Ok(answer) if count_runs(answer) > Some(0));
-        read.f == RUNS
-            && has_run
-            // Jobs are numbered in the order of their submission.
-            && read.argument > submit.argument
-            && Some(read.invoked) > submit.completed
+        // Jobs are numbered in the order of their submission.
+        let is_of_later_job = read.argument > submit.argument;
+        // If the submission never completed, any read counts as after it.
+        let is_after_submission = submit.completed.is_none_or(|end| read.invoked > end);
+        read.f == RUNS && has_run && is_of_later_job && is_after_submission
     });
 
     let until = overtaking.map_or(u64::MAX, |read| read.invoked);

@@ -1,6 +1,7 @@
-//! Says what went wrong in registers that the checker has found not linearizable, so that the
-//! report can name a lost write or a stale read. `docs/reference/verdicts.md` lists the kinds of
-//! anomaly. `find` takes these steps:
+//! Says what went wrong in the registers of an invalid history, so that the report can name a lost
+//! write or a stale read. `docs/reference/verdicts.md` lists the kinds of anomaly.
+//!
+//! `find` is for registers that are not linearizable, and takes these steps:
 //!
 //! 1. `group_wrong_reads` finds each read that no order of the operations could explain. If nobody
 //!    wrote its value, only a failed write had it, or it was written only later, the read is a
@@ -8,16 +9,22 @@
 //! 2. The other wrong reads returned an old value. All reads that lack the same write form one
 //!    `Miss`.
 //! 3. `find_divergence` compares the last reads of different nodes.
-//! 4. Each miss is classified, in the light of the store's `Habits` on all keys. For example, a
-//!    store whose replicas lag on one key may also lag on another, and need not have lost the write
-//!    there.
+//! 4. Each miss is classified, in the light of the store's `Habits` on all keys. For example, if
+//!    replicas lag on one key, or a failed write took effect there, the same may explain a miss on
+//!    another key.
+//!
+//! `find_lasting_lacks` is for a weaker consistency model, which allows stale reads. It reports
+//! only the writes that are gone in the end.
 //!
 //! A successful cas counts as a `Read` of the value that it expected.
+
+mod divergence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_histories::{Operation, Value};
 
+use self::divergence::find_divergence;
 use super::misses::{Habits, Miss};
 use super::register::{Misread, Read, Register, Write, end_of};
 use super::scene::{Scene, is_read};
@@ -98,14 +105,13 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     findings
 }
 
-/// Returns a finding for each acknowledged write that every node lacks in the end. This replaces
-/// `find` under a weaker consistency model, which allows stale reads.
+/// Returns a finding for each acknowledged write whose fate is `GoneInTheEnd`.
 pub fn find_lasting_lacks<'a>(
     scene: &'a Scene<'_>,
     keys: &BTreeSet<Option<&Value>>,
 ) -> Vec<Finding<'a>> {
     let registers = scene.registers(keys);
-    // The other anomalies are not reported here, but they show the store's habits.
+    // The other anomalies are not reported here, but show whether failed writes take effect.
     let mut other_findings = Vec::new();
     let misses = Vec::from_iter(
         registers
@@ -133,7 +139,9 @@ fn group_wrong_reads<'r, 'a>(
     let mut sightings: BTreeMap<u64, Vec<Read<'a>>> = BTreeMap::new();
     for &read in &register.reads {
         let mut add = |anomaly, cause, write: Option<&'a Operation>| {
-            // A cas may have ignored its condition, so it does not prove that it saw the value.
+            // A cas may have ignored its condition, so it does not prove that it saw the value. If
+            // no write had the value by then, that is the only explanation. If a failed write had
+            // it, there are two.
             let is_cas = !is_read(read.operation);
             let mut suspects = Vec::new();
             if is_cas && anomaly == Anomaly::FailedWrite {
@@ -182,72 +190,6 @@ fn group_wrong_reads<'r, 'a>(
         }
     });
     misses.collect()
-}
-
-/// Finds two nodes whose last reads differ, although each had the time to catch up.
-///
-/// The two reads, `earlier` and `later`, come one after the other. So they prove that the nodes
-/// differ only if the store's value cannot have changed between them. It can change in two ways,
-/// and the function rules out both: a write takes effect late, or the whole store goes back.
-fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Finding<'a>> {
-    let last_write = register
-        .writes
-        .iter()
-        .max_by_key(|it| scene.time_of(it.operation).end)?;
-    let last_write_ended = scene.time_of(last_write.operation).end;
-
-    let mut last_reads = last_by_node(scene, &register.reads);
-    last_reads.retain(|read| {
-        // Keep the reads that came long enough after the last write, and after any fault.
-        scene.has_rested(read.operation, last_write_ended)
-            && !scene.may_be_under_fault(read.operation)
-    });
-    let later = *last_reads.last()?;
-    let earlier = *last_reads.iter().rfind(|it| it.value != later.value)?;
-
-    // A write of unknown outcome may take effect at any time. So both values must be known to have
-    // been written before the earlier read.
-    let earlier_invoked = earlier.operation.invoked;
-    let sources = Vec::from_iter(
-        [earlier, later]
-            .iter()
-            .filter_map(|it| register.source_of(it)),
-    );
-    if sources.iter().any(|it| it.effective_by() > earlier_invoked) {
-        return None;
-    }
-
-    // The whole store may have gone back to an old value, by a loss or a repeated write:
-    //
-    //     write 2      ok
-    //     read at n1   2    `earlier`, right
-    //     read at n2   1    `later`, wrong; perhaps n1 would return 1 by now too
-    //
-    // That is ruled out if 1 had also been read between the write and `earlier`, so that both
-    // values were being served. It is also ruled out if the last reads are known to show the final
-    // state (`ends_at_rest`).
-    let was_old_value_read_before = register.reads.iter().any(|it| {
-        it.value == later.value
-            && it.operation.invoked > end_of(last_write.operation)
-            && end_of(it.operation) < earlier_invoked
-    });
-    let may_have_changed_between = !was_old_value_read_before && !scene.ends_at_rest;
-    let is_wrong = |read: &Read<'_>| register.refute(read).is_some();
-    let is_only_later_wrong = !is_wrong(&earlier) && is_wrong(&later);
-    if is_only_later_wrong && may_have_changed_between {
-        return None;
-    }
-
-    let mut evidence = vec![last_write.operation, earlier.operation, later.operation];
-    evidence.extend(sources.iter().flat_map(|it| proof_of(it, earlier_invoked)));
-    Some(Finding {
-        anomaly: Anomaly::DivergedReplicas,
-        read: later,
-        cause: Cause::OtherReplica(earlier),
-        evidence,
-        is_plain: register.has_one_source(&later) && register.has_one_source(&earlier),
-        suspects: Vec::new(),
-    })
 }
 
 /// Returns the last of these reads at each node, in the order of their invocations.

@@ -13,36 +13,38 @@
 //! All times here are indexes of events in the history. A write has *taken effect* by its
 //! acknowledgement, or by the end of a read that returned it, whichever is earlier.
 
+mod running_max;
+
 use std::collections::BTreeMap;
 
 use tribunal_histories::{Nil, Operation, Outcome, Value};
 
+use self::running_max::{FailedWrites, RunningMax};
 use super::scene::is_read;
 
 /// The event index that means "never": a write of unknown outcome has no event by which it must
 /// have taken effect.
 const NEVER: u64 = u64::MAX;
 
+/// The operations on one register, with four indexes. For any event, each index finds the write
+/// with the highest rank among the writes that count by then:
+///
+/// | index | a write counts from | rank |
+/// |---|---|---|
+/// | `sources`, for each value | its invocation | `effective_by` |
+/// | `requests`, for each value | its invocation | `open_until` |
+/// | `effective` | `effective_by` | its invocation |
+/// | `acknowledged` | its acknowledgement | its invocation |
 pub struct Register<'a> {
     pub initial: &'a Value,
     /// The writes that have not failed, in the order of their invocations.
     pub writes: Vec<Write<'a>>,
     /// The reads, in the order of their invocations. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    /// For each value, an entry for each of its failed writes, in the order of their invocations.
-    /// The entry has that invocation, and the failed write that ended last of those invoked so far.
-    /// If a later read returns the value, that write is its likeliest source.
-    failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
-
-    // Each of these indexes answers one question for any event:
-    /// Of the writes of a value that had begun by then, which took effect last?
+    failed_writes: BTreeMap<&'a Value, FailedWrites<'a>>,
     sources: BTreeMap<&'a Value, RunningMax>,
-    /// Of the same writes, which stayed unacknowledged longest? Until its acknowledgement, a retry
-    /// may apply it again.
     requests: BTreeMap<&'a Value, RunningMax>,
-    /// Of all writes that had taken effect by then, which began last?
     effective: RunningMax,
-    /// Of all writes that had been acknowledged by then, which began last?
     acknowledged: RunningMax,
 }
 
@@ -72,37 +74,6 @@ pub enum Misread<'a> {
     /// The read has missed the write at this position in `writes`. An acknowledged write is
     /// preferred.
     Stale(usize),
-}
-
-/// Finds the write with the highest rank among those before an event, by binary search.
-///
-/// Each write has an entry, with one of its events, such as its invocation. The entries are sorted
-/// by these events. Each also has the position in `writes` of the best write up to there. So the
-/// ranks 5, 9 and 7 give entries that point to the first write, the second, and the second again.
-#[derive(Default)]
-struct RunningMax(Vec<(u64, usize)>);
-
-impl RunningMax {
-    /// Takes one entry for each write: its event, and its position.
-    fn new(mut entries: Vec<(u64, usize)>, rank: impl Fn(usize) -> u64) -> RunningMax {
-        entries.sort_unstable();
-        for index in 1..entries.len() {
-            let ((_, best_so_far), (event, write)) = (entries[index - 1], entries[index]);
-            if rank(best_so_far) > rank(write) {
-                entries[index] = (event, best_so_far);
-            }
-        }
-        RunningMax(entries)
-    }
-
-    fn count_before(&self, event: u64) -> usize {
-        self.0.partition_point(|(at, _)| *at < event)
-    }
-
-    fn best_before(&self, event: u64) -> Option<usize> {
-        let (_, best) = self.0[self.count_before(event).checked_sub(1)?];
-        Some(best)
-    }
 }
 
 /// The index of the event that ends an operation.
@@ -197,12 +168,7 @@ impl<'a> Register<'a> {
         }
         if let Some(value) = left.map(meaning_of) {
             if is_refused || operation.outcome == Outcome::Fail {
-                let failed = self.failed_writes.entry(value).or_default();
-                let last = match failed.last() {
-                    Some(&(_, earlier)) if end_of(earlier) > end_of(operation) => earlier,
-                    _ => operation,
-                };
-                failed.push((operation.invoked, last));
+                self.failed_writes.entry(value).or_default().push(operation);
             } else {
                 let shown_by = response.and(Some(operation));
                 self.writes.push(Write {
@@ -237,7 +203,8 @@ impl<'a> Register<'a> {
     /// Uses reads to show that writes took effect earlier than their ends. Only a read with one
     /// possible source counts.
     fn date_writes_by_reads(&mut self) {
-        // A faulty store may let a cas succeed without comparing, so a cas proves no time.
+        // A read carries its value in its response, so the store did have that value. A cas returns
+        // only its success, which a faulty store may grant without comparing.
         for read in self.reads.iter().filter(|it| is_read(it.operation)) {
             if self.has_one_source(read)
                 && let Some(position) = self.source_position(read)
@@ -277,6 +244,8 @@ impl<'a> Register<'a> {
 
     /// Returns whether a request to write a read's value may have been under way between this event
     /// and the read.
+    ///
+    /// `misses` asks this to tell a lost write from a retry that wrote the old value again.
     pub fn has_open_request(&self, read: &Read<'_>, event: u64) -> bool {
         let of_value = self.requests.get(read.value);
         let last = of_value.and_then(|it| it.best_before(end_of(read.operation)));
@@ -318,20 +287,16 @@ impl<'a> Register<'a> {
     /// Returns the last failed write of a read's value that had begun by the end of the read.
     pub fn failed_source_of(&self, read: &Read<'_>) -> Option<&'a Operation> {
         let failed = self.failed_writes.get(read.value)?;
-        let begun = failed.partition_point(|(invoked, _)| *invoked < end_of(read.operation));
-        Some(failed[..begun].last()?.1)
+        failed.last_to_end(end_of(read.operation))
     }
 
     fn explain_missing_source(&self, read: &Read<'_>) -> Misread<'a> {
         if let Some(write) = self.failed_source_of(read) {
             return Misread::Failed(write);
         }
+        // Any writes of the value began after the read had ended.
         match self.sources.get(read.value) {
-            // The value has writes, but all of them began after the read had ended.
-            Some(RunningMax(later)) => {
-                let (_, first_write) = later[0];
-                Misread::Future(self.writes[first_write].operation)
-            }
+            Some(later) => Misread::Future(self.writes[later.first()].operation),
             None => Misread::Unwritten,
         }
     }

@@ -3,26 +3,25 @@
 //! not fit into memory. An excerpt has:
 //!
 //! 1. The key of the checker's counterexample (the `Witness`). If that is too long, it has the
-//!    operations around the violation and at the end; see `LongKey`.
+//!    operations around the violation and at the end; see `long_key`.
 //! 2. As many other failing keys as fit.
 //! 3. A few operations of other keys, such as the last ones of each node.
 //!
-//! The diagnosis *examines* most operations of an excerpt, and may report them as wrong. A cut key
-//! also keeps some *background* operations, such as the writes whose values were read. They only
-//! give context, and are never reported as wrong. The excerpt's `Scope` lists the keys to examine,
-//! and the background operations.
+//! The excerpt's `Scope` lists the keys on which the diagnosis may report operations as wrong.
 //!
-//! A `Pair` is one operation: the positions of its invocation and its completion.
+//! A `Pair` is one operation: the *positions* of its invocation and its completion in the packed
+//! history. A counterexample names an event by its *index* instead, which `packed.index` looks up.
+
+mod long_key;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
-use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_checker::linearizability::witness::Witness;
 use tribunal_histories::packed::EventView;
 use tribunal_histories::{Kind, PackedHistory, Pair, Value};
 
+use self::long_key::LongKey;
 use super::{Excerpt, Scope};
 use crate::witness::named_by;
 
@@ -203,135 +202,12 @@ fn last_of_each_node(packed: &PackedHistory) -> Vec<Pair> {
             packed.function_number(end),
             packed.kind(end),
         );
-        let [to_begin, to_end] = last.entry(class).or_insert([pair; 2]);
-        *to_begin = pair;
-        if end > end_of(*to_end) {
-            *to_end = pair;
+        // The pairs come in the order of their invocations, so each is the last to begin so far.
+        let [last_to_begin, last_to_end] = last.entry(class).or_insert([pair; 2]);
+        *last_to_begin = pair;
+        if end > end_of(*last_to_end) {
+            *last_to_end = pair;
         }
     }
     last.into_values().flatten().collect()
-}
-
-/// A key that does not fit into an excerpt.
-struct LongKey<'a> {
-    packed: &'a PackedHistory,
-    /// The key's operations, in the order of their invocations.
-    pairs: &'a [Pair],
-    /// The number of operations that had begun when the violation was complete.
-    begun: usize,
-    /// The ranges of `pairs` that are kept: those around the violation, and the last ones.
-    stretches: Vec<Range<usize>>,
-}
-
-impl<'a> LongKey<'a> {
-    fn new(packed: &'a PackedHistory, pairs: &'a [Pair], witness: &Witness, room: usize) -> Self {
-        let begun = pairs.partition_point(|it| packed.index(it.invoked) <= witness.prefix.last);
-        // A third of the room each: before the violation, after it, and at the end.
-        let third = room / 3;
-        let mut stretches = vec![
-            begun.saturating_sub(third)..begun + third,
-            pairs.len() - third..pairs.len(),
-        ];
-        if stretches[0].end >= stretches[1].start {
-            stretches[0].end = pairs.len();
-            stretches.pop();
-        }
-        LongKey {
-            packed,
-            pairs,
-            begun,
-            stretches,
-        }
-    }
-
-    /// Returns the operations of the stretches, and their background. `required` has the indices of
-    /// invocations that must be kept in any case. Notes in the scope how much is left out.
-    fn cut(&self, required: &BTreeSet<u64>, scope: &mut Scope) -> Vec<Pair> {
-        let index_of = |pair: &Pair| self.packed.index(pair.invoked);
-        let mut background = Vec::from_iter(
-            self.pairs
-                .iter()
-                .copied()
-                .filter(|pair| required.contains(&index_of(pair))),
-        );
-        let mut examined = Vec::new();
-
-        let read = self.values_read();
-        let mut gap_start = 0;
-        for stretch in &self.stretches {
-            background.extend(self.last_writes(gap_start..stretch.start, &read));
-            gap_start = stretch.end;
-
-            // A read that outlasts its stretch may have returned a write that is left out.
-            let end = self
-                .pairs
-                .get(stretch.end)
-                .map_or(u32::MAX, |next| next.invoked);
-            for &pair in &self.pairs[stretch.clone()] {
-                if end_of(pair) < end {
-                    examined.push(pair);
-                } else {
-                    background.push(pair);
-                }
-            }
-        }
-        // Drop the background operations that are examined anyway, and duplicates. Record the
-        // others in the scope, whose `insert` is false for a duplicate.
-        background.retain(|pair| {
-            let is_examined = examined
-                .binary_search_by_key(&pair.invoked, |it| it.invoked)
-                .is_ok();
-            !is_examined && scope.background.insert(index_of(pair))
-        });
-
-        let kept = [examined, background].concat();
-        let first_after = self.pairs.get(self.begun).map_or(u32::MAX, |it| it.invoked);
-        scope.missing_before =
-            self.begun - kept.iter().filter(|it| it.invoked < first_after).count();
-        scope.missing_after = self.pairs.len() - kept.len() - scope.missing_before;
-        kept
-    }
-
-    /// Returns a superset of the values that the operations in the stretches have found.
-    fn values_read(&self) -> FxHashSet<Value> {
-        // A delete writes nil, and a read of nil may stand for the initial value.
-        let mut values =
-            FxHashSet::from_iter([Value::Null, self.packed.outline.header.initial.clone()]);
-        for &pair in self.stretches.iter().flat_map(|it| &self.pairs[it.clone()]) {
-            let argument = self.packed.view(pair.invoked).value;
-            // A cas has found the first value of its pair.
-            values.extend(argument.as_list().and_then(<[_]>::first).cloned());
-            values.insert(self.packed.view(end_of(pair)).value.into_owned());
-        }
-        values
-    }
-
-    /// Returns the few writes to keep from a `gap`, the operations that are left out before a
-    /// stretch. A read in the stretch may have returned one of them. A diagnosis asks for the
-    /// latest source of a value that was read, and whether there is another. So two writes of each
-    /// such value are enough: the one that ended last, and one more.
-    ///
-    /// All values that were not `read` count as one value. Writes are kept separately for each
-    /// function and outcome.
-    fn last_writes(&self, gap: Range<usize>, read: &FxHashSet<Value>) -> Vec<Pair> {
-        let mut last = FxHashMap::default();
-        for &pair in &self.pairs[gap] {
-            let call = self.packed.view(pair.invoked);
-            if matches!(call.f, "read" | "get") {
-                continue;
-            }
-
-            let end = self.packed.view(end_of(pair));
-            let is_refused =
-                call.f == "cas" && end.kind == Kind::Ok && *end.value == Value::Bool(false);
-            let class = (call.f, end.kind, is_refused, read.get(written_by(&call)));
-            // Make this write the second one, and promote it if it ended later than the first.
-            let [latest, other] = last.entry(class).or_insert([pair; 2]);
-            *other = pair;
-            if end_of(pair) > end_of(*latest) {
-                std::mem::swap(latest, other);
-            }
-        }
-        last.into_values().flatten().collect()
-    }
 }
