@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use serde::Serialize;
+use serde_json::Value as Json;
 use tribunal_campaign::scripted_cluster::ScriptedCluster;
 use tribunal_campaign::server_of;
 use tribunal_pages::path_page;
@@ -36,34 +37,30 @@ struct PathReplay {
     replay: String,
 }
 
-/// Replays the path in a file, which is the JSON output of a check or its HTML page.
-pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conclusion> {
+/// Replays the first path in a file, which is the JSON output of a check or its HTML page.
+pub fn run(file: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    // Both hold the saved result: `refuted` has the fields that a replay needs, and `document` is
-    // all of its JSON.
-    let (refuted, mut document) = path_page::read(path)?;
-    let system = tribunal_catalog::model(&refuted.system)?;
-    // A path is stored with the property that it violates. Replay the first.
-    let property = refuted.paths(path)?[0];
+    // `saved` has the fields that a replay needs, and `document` is all of the file's JSON.
+    let (saved, document) = path_page::read(file)?;
+    let system = tribunal_catalog::model(&saved.system)?;
+    let properties_with_paths = saved.paths(file)?;
+    let property = properties_with_paths[0];
     let server = server_of(&*system)?;
-    let script = property.script().ok_or_else(|| refuted.other_version())?;
+    // The script has the path's steps as inputs for real processes.
+    let script = property.script().ok_or_else(|| saved.other_version())?;
     let folder = RunFolder::create_named(out, server, BY_PATH)?;
     write(&folder.absolute().join(PATH), &document.to_string())?;
-    let mut cluster = ScriptedCluster::new(&*system, refuted.bug.clone(), folder.absolute())?;
-    // The start already follows the script. If the nodes cannot do so, assume that another version
-    // of the program wrote it.
+
+    let mut cluster = ScriptedCluster::new(&*system, saved.bug.clone(), folder.absolute())?;
+    // `restart` also makes the first start. The script records the state in which each node starts,
+    // and if the nodes differ even there, another version of the program must have written it.
     let started = cluster.restart(&script);
-    started.map_err(|_| refuted.other_version())?;
-    // `differs` says why the processes departed from the path, if they did.
-    let mut differs = cluster.follow(&script).err().map(|why| format!("{why:#}"));
-    // The last step of a simulation may stand for a whole phase in which nothing happens.
-    if differs.is_none() && cluster.taken.len() < property.path.len() {
-        let left = "the processes took every step, but the violation comes later, when the \
-                    simulation heals the cluster and waits; processes do not repeat that";
-        differs = Some(left.to_owned());
-    }
-    // A property without a `why` was not violated on this path.
-    let verdict = match differs {
+    started.map_err(|_| saved.other_version())?;
+    let followed = cluster.follow(&script);
+    let departure = explain_departure(followed, cluster.taken.len(), property.path.len());
+
+    // A path that `tribunal explore` has saved may violate nothing, and then has no `why`.
+    let verdict = match departure {
         None if property.why.is_none() => Conclusion::Valid,
         None => Conclusion::Invalid,
         Some(_) => Conclusion::Unknown,
@@ -71,8 +68,8 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
     let run = shell_path(folder.shown());
     let delivered = cluster.sent.iter().filter(|it| it.arrived.is_some());
     let replay = PathReplay {
-        system: refuted.system.clone(),
-        bug: refuted.bug.clone(),
+        system: saved.system.clone(),
+        bug: saved.bug.clone(),
         property: property.name.clone(),
         why: property.why.clone(),
         processes: script.bounds.nodes,
@@ -83,21 +80,47 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
         run: folder.shown().to_owned(),
         replay: format!("{} replay {run}", program::name()),
     };
-    // Save the messages (the file `JOURNAL`), the HTML report and the verdict in the run's folder.
-    let lines = cluster.sent.iter().map(serde_json::to_string);
-    let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
-    write(&folder.absolute().join(JOURNAL), &(lines + "\n"))?;
-    if let Some(fields) = document.as_object_mut() {
-        fields.insert("processes".to_owned(), replay.summary().into());
-        fields.insert("repeat".to_owned(), replay.replay.clone().into());
-    }
+
+    save_messages(&cluster, &folder)?;
     let page = folder.shown().join(REPORT);
-    path_page::write(&page, &document)?;
-    let answer = CliOutput::new("replay", verdict, differs, began.elapsed(), replay);
+    save_page(&page, document, &replay)?;
+    let answer = CliOutput::new("replay", verdict, departure, began.elapsed(), replay);
     let text = pretty(&serde_json::to_string(&answer)?);
     write(&folder.absolute().join(VERDICT), &text)?;
     output::emit(format, &answer, || show(&answer, &page))?;
     Ok(verdict)
+}
+
+/// Returns the reason why the processes did not repeat the whole path, if they did not. They have
+/// `taken` this many of the path's `steps`.
+fn explain_departure(followed: anyhow::Result<()>, taken: usize, steps: usize) -> Option<String> {
+    if let Err(why) = followed {
+        return Some(format!("{why:#}"));
+    }
+    // The path of a simulation may end with an entry for its final wait. The script lacks that
+    // entry, so it is shorter than the path.
+    if taken < steps {
+        let why = "the processes took every step, but the violation comes later, when the \
+                   simulation heals the cluster and waits; processes do not repeat that";
+        return Some(why.to_owned());
+    }
+    None
+}
+
+fn save_messages(cluster: &ScriptedCluster, folder: &RunFolder) -> anyhow::Result<()> {
+    let lines = cluster.sent.iter().map(serde_json::to_string);
+    let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
+    write(&folder.absolute().join(JOURNAL), &(lines + "\n"))?;
+    Ok(())
+}
+
+/// Writes the path's HTML report, with the result of the replay.
+fn save_page(page: &Path, mut document: Json, replay: &PathReplay) -> anyhow::Result<()> {
+    if let Some(fields) = document.as_object_mut() {
+        fields.insert("processes".to_owned(), replay.summary().into());
+        fields.insert("repeat".to_owned(), replay.replay.clone().into());
+    }
+    path_page::write(page, &document)
 }
 
 impl PathReplay {

@@ -7,9 +7,9 @@
 //! | flags | profiles |
 //! |---|---|
 //! | none | all of the system's |
-//! | `--profile NAME` | only that one |
 //! | `--prefix NAME` | a single unnamed one, which starts with that prefix |
-//! | bounds such as `--crashes 2` | a single unnamed one; some systems apply them to each profile instead |
+//! | bounds such as `--crashes 2` | a single unnamed one; for a user's protocol, all, each within these bounds |
+//! | `--profile NAME` | only that one, within any given bounds; `--prefix` applies if it names none |
 //! | `--bounds narrow`, for a quicker check | all except `WHOLE`, which has the default bounds |
 //! | `--bounds wide` | all, and one with wider bounds |
 
@@ -97,11 +97,12 @@ impl ModelChoice {
     /// valid verdict would mislead.
     fn check_bug(&self, system: &dyn System, name: &str) -> anyhow::Result<()> {
         let bug = lookup::bug(system.name(), system.bugs(), name)?;
-        // `bug.hosts` lists the ways to find it: `run`, `simulate`, and values of `--host`. `SEEDS`
-        // is the list for a bug that needs simulations, which only an unrestricted check has.
+        // `bug.hosts` lists the commands that find the bug. Only an unrestricted check has
+        // simulations.
         let needs_simulations = bug.hosts == SEEDS;
         let is_found_by_simulations_here = needs_simulations && self.is_unrestricted();
         if !is_found_by_simulations_here {
+            // This warns unless a check with this `--host` is among those commands.
             lookup::warn_if_hidden(bug, self.host.name());
         }
         Ok(())
@@ -116,29 +117,45 @@ impl ModelChoice {
         })
     }
 
-    /// Returns the predefined searches of the system, or a single search with the given prefix or
-    /// bounds.
+    /// Returns the profiles from the table at the top of this file. `bounds` are those of the
+    /// single unnamed one.
     pub fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
-        // A prefix asks for a single search. So do the user's bounds, unless this system applies
-        // them to each of its profiles.
-        let has_bounds_of_one_search = self.bounds.are_given() && !system.bounds_are_for_all();
-        let is_single_search = self.from.is_some() || has_bounds_of_one_search;
-
-        // `--bounds narrow` has two effects: the check generates fewer searches, and it drops the
-        // profile `WHOLE`. Refuse the flag if neither applies. Searches are generated from a
-        // system's *ingredients*, which only a model of a cluster has.
-        let is_narrow = self.bounds.base == BoundSet::Narrow;
-        let generates = self.is_unrestricted() && system.ingredients().is_some();
-        let can_drop_whole = || !is_single_search && has_whole_and_others(system);
-        if is_narrow && !generates && !can_drop_whole() {
+        if self.bounds.base == BoundSet::Narrow && !self.can_narrow(system) {
             refuse!(
                 "--bounds narrow drops the search `{WHOLE}` from several, which this check does not have; leave it out"
             );
         }
-        if is_single_search && self.profile.is_none() {
+
+        if let Some(name) = &self.profile {
+            let profiles = self.named_profiles(system)?;
+            let what = NameKind::Profile(system.name());
+            let only = *lookup::find(what, name, &profiles, |profile| profile.name)?;
+            return Ok(vec![only]);
+        }
+        if self.is_single_search(system) {
             return Ok(vec![Profile::new("", bounds)]);
         }
+        self.named_profiles(system)
+    }
 
+    /// Returns whether the flags describe one search, in place of the system's profiles.
+    fn is_single_search(&self, system: &dyn System) -> bool {
+        // A user's protocol keeps its profiles, each with the bounds from the flags.
+        let has_bounds_of_one_search = self.bounds.are_given() && !system.bounds_are_for_all();
+        self.from.is_some() || has_bounds_of_one_search
+    }
+
+    /// Returns whether `--bounds narrow` would have an effect: fewer generated searches, or no
+    /// profile `WHOLE`.
+    fn can_narrow(&self, system: &dyn System) -> bool {
+        if self.is_unrestricted() && can_generate_searches(system) {
+            return true;
+        }
+        !self.is_single_search(system) && has_whole_and_others(system)
+    }
+
+    /// Returns the system's profiles, with the bounds from the flags.
+    fn named_profiles(&self, system: &dyn System) -> anyhow::Result<Vec<Profile>> {
         let wide = || Profile::new("wide", system.wide_bounds());
         let wide = (self.bounds.base == BoundSet::Wide).then(wide);
         let mut profiles: Vec<Profile> = Vec::new();
@@ -153,13 +170,8 @@ impl ModelChoice {
             }
         }
 
-        if is_narrow && profiles.len() > 1 {
+        if self.bounds.base == BoundSet::Narrow && profiles.len() > 1 {
             profiles.retain(|profile| profile.name != WHOLE);
-        }
-        if let Some(name) = &self.profile {
-            let what = NameKind::Profile(system.name());
-            let only = *lookup::find(what, name, &profiles, |profile| profile.name)?;
-            return Ok(vec![only]);
         }
         Ok(profiles)
     }
@@ -172,6 +184,8 @@ impl ModelChoice {
         // ones.
         let are_on_request = system.profiles().iter().all(|it| it.is_on_request);
         let is_named = self.profile.is_some() || self.from.is_some();
+        // Only `--bounds wide` or a limit above 0 sets a size. Other bounds, such as `--crashes 0`
+        // or `--nodes 5`, only describe the system.
         are_on_request && !is_named && !self.bounds.choose_size()
     }
 
@@ -199,6 +213,11 @@ impl ModelChoice {
         words.extend(self.flags(search));
         words.join(" ")
     }
+}
+
+/// Only a model of a cluster has the *ingredients* from which searches are generated.
+fn can_generate_searches(system: &dyn System) -> bool {
+    system.ingredients().is_some()
 }
 
 fn has_whole_and_others(system: &dyn System) -> bool {

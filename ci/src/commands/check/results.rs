@@ -5,6 +5,11 @@
 //! A check has the searches that the system *predefines*, and *generates* further ones with ever
 //! wider bounds. A *seed* stands for one random simulation, and *fails* if it violates a property.
 //! With `--shard`, several hosts each run one shard of the check.
+//!
+//! Predefined searches check their own goals. A system without them has its goals checked at the
+//! end, by `require_goals`: some generated search or seed must have reached each.
+
+mod start;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,14 +23,21 @@ use super::frontier::{CompleteSearch, Frontier};
 use super::generated::GeneratedRun;
 use super::seeds::CheckSeeds;
 
+/// The numbers of events of each kind on one path, such as one write and two crashes. They have the
+/// same form as bounds.
+type EventCounts = Bounds;
+
 /// The results of all stages so far.
 pub struct CheckResults<'a> {
     pub system: &'a dyn System,
-    /// The merged report of all predefined searches, or the report of a generated search with a
-    /// violation.
+    /// One of three reports:
+    ///
+    /// - that of a generated search with a violation, after `refute`;
+    /// - the merged report of the generated searches, if `is_all_generated`;
+    /// - otherwise, the merged report of the predefined searches.
     pub report: Report,
-    /// True if there are no predefined searches, so that `report` merges the generated ones
-    /// instead.
+    /// True if `report` merges the generated searches. That is so if there are no predefined
+    /// searches, until a violation replaces the report.
     pub is_all_generated: bool,
     /// The widest complete searches.
     pub frontier: Frontier,
@@ -38,7 +50,8 @@ pub struct CheckResults<'a> {
     pub due_goals: BTreeSet<&'static str>,
     /// Remarks that change no verdict.
     pub notes: Vec<String>,
-    /// The things that the searches left out, apart from the states beyond their bounds.
+    /// The things that the searches left out, such as a part of the protocol or an optional
+    /// property.
     pub omissions: Omissions,
     /// The number of predefined searches that never began, as after Ctrl-C or a violation.
     pub not_begun: usize,
@@ -79,7 +92,8 @@ impl Requests {
     }
 }
 
-/// The ways in which the generated searches fell short of a verdict.
+/// The ways in which the generated searches fell short of a verdict. The last two mean that the
+/// searches were too small to find any bug.
 #[derive(Default)]
 pub struct Gaps {
     /// The limit, of the user or of the host, that stopped the searches.
@@ -105,11 +119,11 @@ impl CheckResults<'_> {
     /// The frontier must not claim events that the bounds allowed, but that never happened. Say
     /// that the bounds allow a write and a crash, but no leader is elected, so no write happens.
     /// The frontier should then say only "1 crash". So it gets `reached` instead of the bounds.
-    /// Each entry of that counts the events of one path, which no other path exceeds in all kinds.
+    /// `reached` has the Pareto-maximal event counts of the search's paths.
     pub fn add_complete(
         &mut self,
         search: CompleteSearch,
-        reached: &[Bounds],
+        reached: &[EventCounts],
         checks_all_properties: bool,
     ) {
         let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
@@ -122,7 +136,7 @@ impl CheckResults<'_> {
         // clients may do all its work from the initial state, with no counted event.
         let why_no_writes = self.system.lacks(Limit::Operations);
         let has_clients = why_no_writes.is_none();
-        let is_worth_naming = |path: &&Bounds| !has_clients || has_any_event(path);
+        let is_worth_naming = |path: &&EventCounts| !has_clients || has_any_event(path);
         if checks_all_properties {
             for &bounds in reached.iter().filter(is_worth_naming) {
                 self.frontier.add(CompleteSearch { bounds, ..search });
@@ -146,7 +160,6 @@ impl CheckResults<'_> {
         // Drop a failed seed that violated the same property, because the search's path is shorter.
         self.seeds.defer_to(&report);
         self.report = report;
-        // `report` is now that of one search, and does not merge the generated ones any more.
         self.is_all_generated = false;
         self.repeat = repeat;
         self.goes_on = false;
@@ -161,13 +174,14 @@ impl CheckResults<'_> {
         Vec::from_iter(names)
     }
 
-    /// Fails the goals that neither a search nor a seed reached. Unless `are_all_due`, only those
-    /// in `due_goals` are required.
+    /// Fails the goals that neither a search nor a seed reached. All goals are due unless the user
+    /// chose the bounds, which may put some out of reach. Only `due_goals` are required then.
     ///
-    /// A goal that generated searches missed is only `NotTested`, because a wider search may still
-    /// reach it. This turns it into `NotReached`, which makes the verdict invalid.
+    /// Before this stage, such a goal is only `NotTested`, because a wider search may still reach
+    /// it. This turns it into `NotReached`, which makes the verdict invalid.
     pub fn require_goals(&mut self, are_all_due: bool) {
-        // If some work is missing, that work might have reached the goals.
+        // If some work is missing, that work might have reached the goals. `gaps.limit` needs no
+        // test, because a limit ends the check before this stage.
         let gaps = &self.gaps;
         let has_gaps = gaps.undecided.is_some() || gaps.lacks_write || gaps.lacks_work;
         if has_gaps || self.seeds.unfinished().is_some() {
@@ -214,7 +228,7 @@ impl CheckResults<'_> {
 }
 
 /// Returns whether a path had any counted event. Messages in flight are a limit, but not an event.
-fn has_any_event(path: &Bounds) -> bool {
+fn has_any_event(path: &EventCounts) -> bool {
     let has_happened = |limit: Limit| limit != Limit::InFlight && path.get(limit) > 0;
     Limit::ALL.into_iter().any(has_happened)
 }

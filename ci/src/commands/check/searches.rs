@@ -15,9 +15,12 @@
 //! | `growth_limit` | each search | *abandons* a search that has grown far beyond its usual size |
 //! | `shared_states_left` | all searches together | ends them soon after a simulation's violation |
 //!
-//! With `--bug`, one more step may follow. `tribunal list bugs` says which property a seeded bug
-//! violates, its *listed property*. A search stops at its first violation, which is often of
-//! another property. The searches then briefly look for a violation of the listed property too.
+//! With `--bug`, the module `listed_property` may add a short search after a violation. `merging`
+//! joins the reports, and `progress` writes the progress line.
+
+mod listed_property;
+mod merging;
+mod progress;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -31,14 +34,12 @@ use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::search::{Phase, Progress};
 use tribunal_search::{Bounds, CheckError, CheckOptions, Report};
 use tribunal_terminal::interrupt::Interrupt;
-use tribunal_terminal::output::joined;
 use tribunal_terminal::progress::ProgressLine;
-use tribunal_terminal::units::with_commas;
 
 use super::eta::EtaCache;
 use super::frontier::CompleteSearch;
 use super::model_choice::profile_options;
-use super::{check_error, time_and_left, time_left};
+use super::{check_error, time_left};
 use crate::commands::watchdog::Findings;
 
 /// With `SearchPlan::may_give_up`, a search is abandoned at this multiple of its usual number of
@@ -52,9 +53,6 @@ const GROWTH_MAX_AFTER_ABANDONING: u64 = 2;
 
 /// No search is abandoned below this number of states, which take a few seconds.
 const STATES_ALLOWED_MIN: u64 = 500_000;
-
-/// The time limit for finding a violation of a seeded bug's listed property.
-const LISTED_PROPERTY_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// The predefined searches of a check, and their limits.
 pub struct SearchPlan<'a> {
@@ -95,9 +93,8 @@ pub struct SearchResults {
 /// A predefined search that has visited all its states.
 pub struct CompleteProfile {
     pub search: CompleteSearch,
-    /// The events that really happened on each of the search's longest paths, in the form of
-    /// bounds. The frontier claims only these, since the search's own bounds may allow more than
-    /// can happen.
+    /// The events that really happened together, which may be fewer than the bounds allow. An entry
+    /// with two crashes and one write means that some path had all three.
     pub reached: Vec<Bounds>,
     /// True if the search checked all properties, and not just one.
     pub judges_all: bool,
@@ -117,7 +114,8 @@ struct Searches<'a> {
     time: Duration,
     /// The multiple of its usual size at which the next search is abandoned.
     growth_max: u64,
-    has_overgrown: bool,
+    /// Becomes `SearchResults::has_overgrown`.
+    was_first_unknown_abandoned: bool,
     omissions: Omissions,
     complete: Vec<CompleteProfile>,
 }
@@ -135,7 +133,7 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
         states: 0,
         time: Duration::ZERO,
         growth_max: GROWTH_MAX,
-        has_overgrown: false,
+        was_first_unknown_abandoned: false,
         omissions: Omissions::default(),
         complete: Vec::new(),
     };
@@ -151,7 +149,6 @@ impl Searches<'_> {
     /// Runs the searches in order. Returns the first prefix that kept a search from beginning.
     fn run_until_refuted(&mut self) -> anyhow::Result<Option<UnfitPrefix>> {
         let SearchPlan {
-            system,
             profiles,
             options,
             folder,
@@ -181,16 +178,9 @@ impl Searches<'_> {
             let is_last =
                 is_interrupted || self.is_refuted(&report) || self.shared_states_left() == 0;
 
-            // With `--property`, the user wants only that property.
-            let listed = listed_property(system, &report)
-                .filter(|_| has_violation(&report) && options.property.is_none());
-            if let Some(property) = listed {
-                self.announce_violation(index, &report, property);
-            }
-            self.reports.push((profile.name, report));
-
-            if let Some(property) = listed {
-                self.search_listed_property(index, property, timeout);
+            match self.listed_property_to_seek(&report) {
+                Some(property) => self.seek_listed_property(index, report, property, timeout),
+                None => self.reports.push((profile.name, report)),
             }
             if is_last {
                 break;
@@ -209,45 +199,6 @@ impl Searches<'_> {
         let is_correct_version = self.plan.options.bug.is_none();
         let misses_goal = is_correct_version && report.properties.iter().any(is_missed);
         has_violation(report) || misses_goal
-    }
-
-    /// Prints a violation at once, because the search for the bug's listed property may take a
-    /// while.
-    fn announce_violation(&mut self, index: usize, report: &Report, listed: &str) {
-        let first = report.violated().next();
-        let named = first.map(|it| (it.name, it.why.as_deref().unwrap_or_default()));
-        let command = self.plan.commands[index].clone();
-        self.plan.findings.keep_violation(named, command);
-
-        self.line.finish();
-        let violated = joined(report.violated().map(|property| property.name), ", ");
-        eprintln!("found a violation of {violated}; looking for one of {listed} too");
-    }
-
-    /// Looks for a violation of one property, in the searches from `first` on.
-    fn search_listed_property(&mut self, first: usize, property: &str, timeout: Option<Duration>) {
-        let began = Instant::now();
-        let limit = timeout.map_or(LISTED_PROPERTY_TIME_MAX, |time| {
-            time.min(LISTED_PROPERTY_TIME_MAX)
-        });
-
-        for (index, profile) in self.plan.profiles.iter().enumerate().skip(first) {
-            let Some(time) = limit.checked_sub(began.elapsed()) else {
-                return;
-            };
-            let options = CheckOptions {
-                checkpoint: None,
-                property: Some(property.to_owned()),
-                timeout: Some(time),
-                ..profile_options(profile, self.plan.options)
-            };
-            if let Ok(report) = self.search(index, &options)
-                && has_violation(&report)
-            {
-                self.reports.push((profile.name, report));
-                return;
-            }
-        }
     }
 
     /// Runs the search with this index, and shows its progress.
@@ -323,87 +274,14 @@ impl Searches<'_> {
 
         let is_unknown =
             |(_, earlier): &(_, Report)| matches!(earlier.verdict, Verdict::Unknown(_));
-        self.has_overgrown |= !self.reports.iter().any(is_unknown);
+        let is_first_unknown = !self.reports.iter().any(is_unknown);
+        self.was_first_unknown_abandoned |= is_first_unknown;
         self.growth_max = GROWTH_MAX_AFTER_ABANDONING;
     }
 
     fn time_left(&self) -> Option<Duration> {
         let limit = self.plan.options.timeout?;
         Some(time_left(limit, self.plan.began))
-    }
-
-    fn show_progress(&mut self, index: usize, progress: &Progress) {
-        let limit = self.time_left().unwrap_or(Duration::MAX);
-        let plan = &self.plan;
-        self.line.show(|| {
-            let states = progress.states_unique;
-            let seconds = self.time.as_secs_f64() + states as f64 / progress.rate.max(1.0);
-            let left = self.eta.time_left(plan.commands, index, states, seconds);
-            let left = left.map(|left| left.min(limit));
-
-            let mut text = match plan.profiles.len() {
-                1 => String::new(),
-                all => format!(
-                    "search {} of {all} ({}), ",
-                    index + 1,
-                    plan.profiles[index].name
-                ),
-            };
-            text += &progress_text(progress, self.states + states, plan.began.elapsed(), left);
-            if plan.may_give_up && plan.system.simulates() && plan.states_max.is_none() {
-                text += "; simulations follow";
-            }
-            text
-        });
-    }
-
-    /// Counts a generic search in which nothing happened as valid, unless all were like that.
-    ///
-    /// A system that predefines no searches gets *generic* ones, which are not tailored to it. Some
-    /// of them allow no timeouts, and a protocol may do nothing before its first timeout. Such an
-    /// empty search would otherwise make the verdict unknown.
-    fn excuse_empty_generic_searches(&mut self) {
-        let is_empty = |report: &Report| report.states_unique < 2 && !report.is_cut_short;
-        // Generic searches have the mark `is_on_request`.
-        let are_generic = self.plan.profiles.iter().all(|it| it.is_on_request);
-        if !are_generic || self.reports.iter().all(|(_, report)| is_empty(report)) {
-            return;
-        }
-        for (_, report) in &mut self.reports {
-            if is_empty(report) && matches!(report.verdict, Verdict::Unknown(_)) {
-                report.verdict = Verdict::Valid;
-            }
-        }
-    }
-
-    /// Merges the reports. `unfit_prefix` is reported only if the verdict is not invalid anyway.
-    fn finish(mut self, unfit_prefix: Option<UnfitPrefix>) -> anyhow::Result<SearchResults> {
-        self.line.finish();
-        if let Some((_, why)) = &unfit_prefix
-            && self.reports.is_empty()
-        {
-            refuse!("no search of {} can begin: {why}", self.plan.system.name());
-        }
-
-        self.excuse_empty_generic_searches();
-        let mut report = Report::of_all(self.reports);
-        let mut searches = report.profiles.iter();
-        let refuting = searches.rfind(|search| search.verdict == Verdict::Invalid);
-        let refuting = refuting.map_or("", |search| search.name);
-        if let Some((prefix, why)) = unfit_prefix
-            && report.verdict != Verdict::Invalid
-        {
-            // Report the prefix as a goal that was missed, which makes the verdict invalid.
-            report.miss(prefix, why);
-        }
-
-        Ok(SearchResults {
-            report,
-            refuting,
-            has_overgrown: self.has_overgrown,
-            omissions: self.omissions,
-            complete: self.complete,
-        })
     }
 }
 
@@ -438,41 +316,4 @@ pub fn checkpoint_path(folder: &Path, profile: &Profile) -> PathBuf {
         name => name,
     };
     folder.join(format!("{name}.checkpoint"))
-}
-
-/// Returns the listed property of the seeded bug, if the search checks it but has not refuted it. A
-/// search ends at the first violated property, which usually comes long before the listed one.
-fn listed_property(system: &dyn System, report: &Report) -> Option<&'static str> {
-    let mut bugs = system.bugs().iter();
-    let listed = bugs.find(|bug| Some(bug.name) == report.bug)?.property;
-    let is_known = report.violated().any(|violated| violated.name == listed);
-    let mut judged = report.properties.iter();
-    (!is_known && judged.any(|property| property.name == listed)).then_some(listed)
-}
-
-fn progress_text(
-    progress: &Progress,
-    states: u64,
-    time: Duration,
-    left: Option<Duration>,
-) -> String {
-    let mib = progress.memory.map(|bytes| bytes >> 20);
-    let memory = mib.map(|mib| format!(", {mib} MiB"));
-    // `is_unkept` says that the last attempt to save a checkpoint failed.
-    let save_warning = match progress.is_unkept {
-        true => "; cannot be saved: is the disk full?",
-        false => "",
-    };
-    // A narrow terminal cuts off the end, so the most important part comes first.
-    match progress.phase {
-        Phase::Shortening => {
-            "found a violation, looking for the shortest counterexample".to_owned()
-        }
-        Phase::Exploring => format!(
-            "{} states{}{}{save_warning}",
-            with_commas(states),
-            time_and_left(time, left),
-            memory.unwrap_or_default()
-        ),
-    }
 }

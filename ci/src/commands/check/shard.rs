@@ -1,4 +1,4 @@
-//! The files of one *part* (a shard) of a check that `--shard` splits among hosts.
+//! The files of one shard of a check that `--shard` splits among hosts. Messages call it a *part*.
 //!
 //! - The result file is for `tribunal merge`, which joins the parts into one verdict. It is a
 //!   table, with a *row* for each search that the system predefines. The searches that the check
@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, system_label};
+use tribunal_search::Report;
 use tribunal_search::check::SearchJournal;
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_terminal::exit::{Conclusion, write_error};
@@ -22,6 +23,9 @@ use super::show::to_conclusion;
 
 /// The name of the row for all seeds.
 const SEEDS: &str = "simulated seeds";
+
+/// The value of `ShardResult::pieces` with which `merge` accepts any number of rows.
+const ANY_NUMBER_OF_ROWS: usize = 0;
 
 pub struct Part<'a> {
     shard: &'a Shard,
@@ -81,7 +85,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Returns the result of a part that has just begun. It keeps the violations from an earlier start.
+/// Returns the result of a part that has just begun.
 fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
     // The empty name selects the whole check, not one of its searches.
     let command = command.line("");
@@ -89,10 +93,10 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
     // `merge` joins only parts that have the same arguments, and the same digest of this list.
     let all_searches = shard.searches.join("\n");
     let number_and_count = (shard.number, shard.count);
-    let mut part = ShardResult {
+    let expected_rows = shard.searches.len();
+    let mut result = ShardResult {
         is_complete: false,
-        // The number of rows that `merge` expects from all parts together.
-        pieces: shard.searches.len(),
+        pieces: expected_rows,
         ..ShardResult::new(
             arguments.trim().to_owned(),
             all_searches,
@@ -101,16 +105,16 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
         )
     };
 
-    if let Some(earlier) = part.read_earlier(&shard.out)? {
-        // A check takes over no earlier row: it resumes from the journal, and writes all rows
-        // again.
-        let is_taken_over = |_: &ResultRow| false;
-        part.keep_violations_of(earlier, is_taken_over);
+    // The table starts empty: a check resumes from its journal, and writes all rows again. But an
+    // earlier violation might not be found again, so it goes into a separate list for `merge`.
+    if let Some(earlier) = result.read_earlier(&shard.out)? {
+        let is_in_new_table = |_: &ResultRow| false;
+        result.keep_violations_of(earlier, is_in_new_table);
     }
-    if let Some(note) = part.describe_earlier_violations(&shard.out) {
+    if let Some(note) = result.describe_earlier_violations(&shard.out) {
         eprintln!("note: {note}");
     }
-    Ok(part)
+    Ok(result)
 }
 
 /// Completes the part's result. Its table gets these rows:
@@ -119,13 +123,13 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
 /// 2. One for the check's verdict, if that is not valid and no other row shows it.
 /// 3. One for the seeds, if one of them failed.
 fn final_result(
-    part: ShardResult,
+    begun: ShardResult,
     command: &CheckCommand,
     results: &CheckResults<'_>,
 ) -> ShardResult {
     let CheckResults { report, seeds, .. } = results;
     let time = results.time();
-    let began_unix_ms = part.began_unix_ms;
+    let began_unix_ms = begun.began_unix_ms;
     let mut summary = Summary::default();
     let mut add_row = |verdict, why: &str, row| {
         summary.add_group(FailureGroup {
@@ -151,38 +155,15 @@ fn final_result(
     }
 
     // `merge` takes the worst verdict of all rows. So if the check is not valid, some row must say
-    // so. Add one, unless a predefined search above or a failed seed below already does.
-    let are_predefined_valid = report
-        .profiles
-        .iter()
-        .all(|search| search.verdict == Verdict::Valid);
+    // so.
     let verdict = results.verdict();
-    let is_refuted_by_search = report.violated().next().is_some();
-    let is_refuted_only_by_seed = seeds.failed().is_some() && !is_refuted_by_search;
-    let has_row_for_verdict = !are_predefined_valid || is_refuted_only_by_seed;
-    if verdict != Verdict::Valid && !has_row_for_verdict {
-        // Name the row after the generated searches if they found a violation, hit a limit or left
-        // a property undecided. The other reasons for an unknown verdict mostly concern the seeds:
-        // they were interrupted, ran out of time, or had a history that was too hard to check.
-        let are_seeds_to_blame = verdict != Verdict::Invalid
-            && results.gaps.limit.is_none()
-            && results.gaps.undecided.is_none();
+    if verdict != Verdict::Valid && !is_verdict_in_other_row(results) {
         let row = ResultRow {
-            name: if are_seeds_to_blame {
-                SEEDS
-            } else {
-                "generated searches"
-            }
-            .to_owned(),
+            name: stage_to_blame(&verdict, results).to_owned(),
             replay: results.repeat.clone(),
             ..ResultRow::default()
         };
-        let why = match (&verdict, report.violated().next()) {
-            (Verdict::Unknown(why), _) => why.clone(),
-            (_, Some(property)) => format!("violates {}", property.name),
-            (_, None) => "a search could not begin".to_owned(),
-        };
-        add_row(to_conclusion(&verdict), &why, row);
+        add_row(to_conclusion(&verdict), &reason_for(&verdict, report), row);
     }
 
     if let Some(seeds) = seeds.failed() {
@@ -201,12 +182,17 @@ fn final_result(
 
     let (worst_row, _) = summary.verdict();
     let is_valid = worst_row == Conclusion::Valid;
+    // After a violation, the remaining searches do not run and have no rows. So only a valid part
+    // tells `merge` how many rows to expect from all parts together.
+    let expected_rows = if is_valid {
+        begun.pieces
+    } else {
+        ANY_NUMBER_OF_ROWS
+    };
     ShardResult {
         is_complete: true,
         seconds: time.as_secs_f64(),
-        // After a violation, the remaining searches do not run and have no rows. So only a valid
-        // part tells `merge` how many rows to expect; 0 means any number.
-        pieces: if is_valid { part.pieces } else { 0 },
+        pieces: expected_rows,
         states: report.states_unique,
         missed: results
             .missed_goals
@@ -220,6 +206,46 @@ fn final_result(
             .then_some(results.requests.are_made),
         valid: summary.valid.clone(),
         summary,
-        ..part
+        ..begun
+    }
+}
+
+/// Returns whether the row of a predefined search or of a failed seed shows that the check is not
+/// valid.
+fn is_verdict_in_other_row(results: &CheckResults<'_>) -> bool {
+    // If a generated search found a violation, this is its report, which lists no predefined
+    // searches.
+    let report = &results.report;
+    if report
+        .profiles
+        .iter()
+        .any(|search| search.verdict != Verdict::Valid)
+    {
+        return true;
+    }
+    let is_refuted_by_search = report.violated().next().is_some();
+    results.seeds.failed().is_some() && !is_refuted_by_search
+}
+
+/// Returns the name of the row for a verdict that no other row shows.
+fn stage_to_blame(verdict: &Verdict, results: &CheckResults<'_>) -> &'static str {
+    let gaps = &results.gaps;
+    if *verdict == Verdict::Invalid || gaps.limit.is_some() || gaps.undecided.is_some() {
+        return "generated searches";
+    }
+    // The other reasons for an unknown verdict mostly concern the seeds: they were interrupted, ran
+    // out of time, or had a history that was too hard to check.
+    SEEDS
+}
+
+/// Returns the reason for a verdict other than valid.
+fn reason_for(verdict: &Verdict, report: &Report) -> String {
+    match (verdict, report.violated().next()) {
+        (Verdict::Unknown(why), _) => why.clone(),
+        (_, Some(property)) => format!("violates {}", property.name),
+        // A goal that a predefined search missed is left to `merge`, or shows in that search's row.
+        // So here these searches are invalid only if the system could not take the steps of a
+        // prefix.
+        (_, None) => "a search could not begin".to_owned(),
     }
 }

@@ -1,15 +1,17 @@
 //! Opens a path that `check`, `simulate` or `explore` has saved, so that the user can step on from
 //! it with `tribunal explore FILE`.
 //!
-//! The file has the path's steps only in words. To continue the path, `open` must:
+//! The file has the path's steps only in words. So `open` rebuilds the model in which the path was
+//! found, with the same bug and bounds, and takes the steps with these words again.
 //!
-//! 1. choose the path, since a file has one for each violated property;
-//! 2. rebuild the model in which it was found, with the same bug and bounds;
-//! 3. take the steps with these words again. If that fails, or does not show the violation, try
-//!    again with a model that checks only the violated property.
+//! A search uses *reductions*, which merge some disk writes into other steps. The saved steps fit
+//! only a model that merges the same writes. That depends on the reductions and on the properties
+//! that are checked, and the file records neither. So `open` tries these models in turn:
 //!
-//! A saved path usually also has a *script*: the same steps as inputs for real processes. The
-//! script is needed here only because it holds the bounds and the number of steps.
+//! 1. All properties: with reductions, and then without.
+//! 2. Only the violated property: with reductions, and then without.
+//!
+//! A simulation never uses reductions, so its path skips those tries.
 
 use std::path::Path;
 
@@ -17,7 +19,7 @@ use serde_json::Value as Json;
 use tribunal_catalog::lookup;
 use tribunal_catalog::lookup::NameKind;
 use tribunal_pages::path_page;
-use tribunal_report::saved_path::{FailingSeed, SavedPaths};
+use tribunal_report::saved_path::{FailingSeed, SavedPaths, SavedProperty};
 use tribunal_search::report::PathStep;
 use tribunal_search::system::WorkloadOp;
 use tribunal_search::{Bounds, Granularity, Limit, Reductions, System, bounds::START};
@@ -47,7 +49,6 @@ pub struct SimulatedSeed {
 pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
     let (saved, _) = path_page::read(file)?;
     let system = tribunal_catalog::model(&saved.system)?;
-    // Each has the name of a property, and the path that violates it.
     let violations = saved.paths(file)?;
     let mut explore_command = format!("{} explore {}", program::name(), shell_path(file));
     explore_command.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
@@ -59,22 +60,12 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         &violations,
         |it| &it.name,
     )?;
-    let script = violation.script();
-    // The file has a script, but in a form that this version cannot read.
-    if script.is_none() && violation.has_script() {
-        return Err(saved.other_version());
-    }
-    let mut bounds = match &script {
-        Some(script) => script.bounds,
-        None => bounds_without_cluster(&saved, &*system),
-    };
+    let (mut bounds, step_count) = bounds_and_step_count(&saved, violation, &*system)?;
 
     // After its last step, a simulation heals the cluster and waits for progress. If the violation
-    // came only then, the path ends with an entry for that whole phase. That entry is no step of
-    // the model, and the script lacks it.
-    let entries = &violation.path;
-    let step_count = script.map_or(entries.len(), |script| script.steps.len());
-    let (steps, final_phase) = entries.split_at(step_count.min(entries.len()));
+    // came only then, the path ends with an entry for that whole phase, which is no step of the
+    // model.
+    let (steps, final_phase) = violation.path.split_at(step_count);
     let note = final_phase.first().map(|entry| {
         let (count, name, why) = (steps.len(), &violation.name, &entry.action);
         format!("After step {count} of its path, the simulation healed the cluster and waited. That violated {name}: {why}.")
@@ -102,13 +93,28 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
     //
     // - The property is checked only on request.
     // - Another violation in the same step hides it.
-    // - The path comes from a search of only this property. Such a search can merge more steps, so
-    //   its path does not fit a model with all properties.
+    // - The path comes from a search of only this property, which can merge more steps.
     let mut properties = system.properties().into_iter();
     if properties.any(|it| it.name == violation.name) {
         model.property = Some(violation.name.clone());
     }
     follow(&model, simulation.as_ref(), steps)?.ok_or_else(|| saved.other_version())
+}
+
+/// Returns the bounds of a saved path, and the number of its entries that are steps of the model.
+/// Both come from its *script*, which has the same steps as inputs for real processes.
+fn bounds_and_step_count(
+    saved: &SavedPaths,
+    violation: &SavedProperty,
+    system: &dyn System,
+) -> anyhow::Result<(Bounds, usize)> {
+    let entry_count = violation.path.len();
+    match violation.script() {
+        Some(script) => Ok((script.bounds, script.steps.len().min(entry_count))),
+        // The file has a script, but in a form that this version cannot read.
+        None if violation.has_script() => Err(saved.other_version()),
+        None => Ok((bounds_without_cluster(saved, system), entry_count)),
+    }
 }
 
 /// Returns the simulation that found the saved path, or `None` if no simulation did. The file has
@@ -161,20 +167,18 @@ fn model_of(
     is_from_search: bool,
     path_count: usize,
 ) -> ModelChoice {
-    // The file names one prefix (`from`) and one way to model disk writes (`host`): those of the
-    // last search of a check. Neither applies to a simulation. If the file has several paths, the
-    // prefix may belong to another one, so use none (`START`). The path can still be followed,
-    // because its saved steps begin at the initial state.
+    // The saved steps begin at the initial state, so they can be followed without a prefix
+    // (`START`). Naming the prefix only keeps its steps from counting against the bounds. The file
+    // names the prefix of a check's last search, so use it only if no other path can be meant.
     let prefix = saved.from.as_deref();
     let prefix = prefix.filter(|_| is_from_search && path_count == 1);
+    // The file also says how the last search modelled disk writes. A simulation always takes them
+    // as separate steps, which is `Staged`.
     let disk_writes = saved.host.as_deref().filter(|_| is_from_search);
     ModelChoice {
         bug: saved.bug.clone(),
         bounds: BoundArgs::of(system, bounds),
-        // The saved steps include the prefix. The model still needs its name, because the steps of
-        // a prefix do not count against the bounds.
         from: Some(prefix.unwrap_or(START).to_owned()),
-        // A simulation always takes disk writes as separate steps, which is `Staged`.
         host: disk_writes
             .and_then(Granularity::named)
             .unwrap_or(Granularity::Staged),
@@ -188,27 +192,33 @@ fn follow(
     seed: Option<&SimulatedSeed>,
     steps: &[PathStep],
 ) -> anyhow::Result<Option<ExploredPath>> {
-    // *Reductions* merge steps, so that some disk writes take no step of their own. The steps fit
-    // only a model with the same reductions. A simulation has none. A search may have run with or
-    // without them, so try both.
     let choices = match seed {
         Some(_) => &[Reductions::NONE][..],
         None => &[Reductions::ALL, Reductions::NONE],
     };
     for reductions in choices {
-        let mut path = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
-        // `given` lists the limits that the user has set with flags, and the explorer offers no
-        // steps beyond them. These bounds were only passed like flags. The user has not asked for
-        // them, and must be free to go on with another crash or timeout.
-        path.given.clear();
-        // A new path ends after the prefix, but the saved steps begin at the initial state.
-        let initial_state = "";
-        path.go_to(initial_state)?;
+        let mut path = empty_path(model, seed, *reductions)?;
         if path.follow(steps).is_ok() {
             return Ok(Some(path));
         }
     }
     Ok(None)
+}
+
+/// Returns a path without steps, at the initial state of the model.
+fn empty_path(
+    model: &ModelChoice,
+    seed: Option<&SimulatedSeed>,
+    reductions: Reductions,
+) -> anyhow::Result<ExploredPath> {
+    let mut path = ExploredPath::with(model.clone(), seed.cloned(), reductions)?;
+    // The explorer takes the model's bounds for the user's flags, and offers no steps beyond them.
+    // But these bounds come from the file, and the user must be free to go on with another crash.
+    path.given.clear();
+    // A new path ends after the prefix. `go_to` takes a list of steps, such as "0.7.3".
+    let no_steps = "";
+    path.go_to(no_steps)?;
+    Ok(path)
 }
 
 /// Reads the bounds from the saved report, for a model without a cluster, which has no script.

@@ -30,19 +30,20 @@ use super::understood;
 /// limits the calls on the extracted keys.
 const CALLS_MAX: usize = 100_000;
 
-/// Checks the broken keys of `guessed` again, in the order that the log proves and not in the
-/// guessed one. `reading` has the user's flags. Returns `None` if the shortcut does not apply or
-/// finds no violation, and the caller then loads the whole log again.
+/// Checks the broken keys again, in the order that the log proves. `guessed` is the check of the
+/// whole log: its `case` is the loaded log, and `judged` is the checker's result. `reading` has the
+/// user's flags. Returns `None` if the shortcut does not apply or finds no violation, and the
+/// caller then loads the whole log again.
 ///
-/// In the proved order, calls with equal times overlap, even those of one client. The calls of
-/// `blamed_process` are the exception, because their sequence probably shows the violation.
+/// The log proves the sequence of each client's calls. But at equal times, a list of events cannot
+/// keep all these sequences without a guess, so the calls overlap instead. One client can keep its
+/// sequence: `blamed_process`, whose order the checker has found most likely to show the violation.
 pub fn explain(
     guessed: &Checked,
     blamed_process: Option<u64>,
     reading: &Reading,
 ) -> anyhow::Result<Option<Checked>> {
     // Only a log of registers is kept in the `packed` form, from which single keys can be taken.
-    // `judged` is the checker's result, which lists the broken keys.
     let (Some(Streamed::Registers(packed)), Some(judged)) =
         (&guessed.case.streamed, &guessed.judged)
     else {
@@ -59,46 +60,16 @@ pub fn explain(
     let Ok(excerpt) = packed.excerpt(pairs).in_proved_order(blamed_process) else {
         return Ok(None);
     };
-    let check_excerpt = |history: History, reading: &Reading| {
-        let case = InputFile::new(&guessed.case.subject, history, guessed.case.judge);
-        check(case, reading, &EarlyNotice::none())
-    };
-    let mut proved = check_excerpt(excerpt, reading)?;
+    let mut proved = check_excerpt(guessed, excerpt, reading)?;
     if keys.is_empty() || proved.verdict() != Invalid {
         return Ok(None);
     }
 
-    // Try the most lenient answers to two questions, in one check. A read of nil may have found any
-    // value, and a line that repeats another may be a copy rather than a call. If the keys are
-    // still invalid, neither question can change the verdict. If that check cannot be made, both
-    // stay open.
-    let lenient_flags = Reading {
-        nil: reading.nil.or(Some(Nil::Unknown)),
-        ..reading.clone()
-    };
-    let history = &mut proved.case.history;
-    if let Some(lenient_history) = history.with_optional_repeats()
-        && check_excerpt(lenient_history, &lenient_flags)?.verdict() == Invalid
-    {
-        // Withdraw both questions. `says_nothing` means that the file can say "nothing was found",
-        // and `verify` does not ask about nil in such a file.
-        history.says_nothing = true;
-        history.settle_repeated_lines();
-    }
-
-    // The broken keys that did not fit.
-    let other_keys = judged.broken.len() - keys.len();
-    // `verify` asks the user if the keys seem to begin with a value other than nil. These few keys
-    // may seem to begin at 0, although a read of another key found nil. So allow that question only
-    // if the whole log raises it.
-    let is_initial_known = match guessed.case.judge {
-        Judge::History(checker) => initial_values::ask_for_values(&guessed.case, checker).is_none(),
-        _ => false,
-    };
+    settle_questions(guessed, &mut proved.case.history, reading)?;
     proved.case.part = Some(Part {
+        other_keys: judged.broken.len() - keys.len(),
         keys,
-        other_keys,
-        is_initial_known,
+        is_initial_known: is_initial_known(&guessed.case),
     });
 
     // The report still describes the whole log.
@@ -109,6 +80,51 @@ pub fn explain(
         of_part.broken.clone_from(&judged.broken);
     }
     Ok(Some(proved))
+}
+
+fn check_excerpt(whole: &Checked, excerpt: History, reading: &Reading) -> anyhow::Result<Checked> {
+    let case = InputFile::new(&whole.case.subject, excerpt, whole.case.judge);
+    check(case, reading, &EarlyNotice::none())
+}
+
+/// Withdraws two questions if the excerpt is invalid even with their most lenient answers: that a
+/// read of nil may have found any value, and that a line which repeats another may be only a copy.
+fn settle_questions(
+    whole: &Checked,
+    excerpt: &mut History,
+    reading: &Reading,
+) -> anyhow::Result<()> {
+    let lenient_flags = Reading {
+        nil: reading.nil.or(Some(Nil::Unknown)),
+        ..reading.clone()
+    };
+    // This works without repeated lines too. It fails only for an odd history, such as one whose
+    // calls have no lines in a file. Both questions then stay open.
+    let Some(lenient) = excerpt.with_optional_repeats() else {
+        return Ok(());
+    };
+    if check_excerpt(whole, lenient, &lenient_flags)?.verdict() == Invalid {
+        withdraw_nil_question(excerpt);
+        excerpt.settle_repeated_lines();
+    }
+    Ok(())
+}
+
+/// `verify` does not ask about nil if a file has its own word for "found nothing", such as `404`.
+/// So this marks the history as such a file.
+fn withdraw_nil_question(history: &mut History) {
+    history.says_nothing = true;
+}
+
+/// Returns whether the whole log leaves no doubt about the keys' initial values. The few broken
+/// keys may seem to begin at 0, although a read of another key found nil. The user must not be
+/// asked about that.
+fn is_initial_known(whole_log: &InputFile) -> bool {
+    let Judge::History(checker) = whole_log.judge else {
+        return false;
+    };
+    let question = initial_values::ask_for_values(whole_log, checker);
+    question.is_none()
 }
 
 /// Returns as many of the `broken` keys as fit in `CALLS_MAX` calls, with their calls.

@@ -5,34 +5,27 @@
 //! |---|---|---|
 //! | `Together` | have different clients that use the same keys at the same time | as one history |
 //! | `Unclear` | overlap in time, but name no clients, or have the same clients | both ways |
-//! | `InTurn` | follow each other | both ways; as one history if only that is valid |
-//! | `Alike` | have the same clients and values, and each counts from its own start | one by one; both ways if one is not valid |
+//! | `InTurn` | follow each other | both ways |
+//! | `Alike` | have the same clients and values, and each counts its times from its own start | one by one; both ways if one is not valid |
 //! | `Apart` | have no key in common, or are runs of Jepsen with the same clients | one by one |
 //!
-//! *Both ways* means one by one, and then again as one history. If the two ways give different
-//! verdicts, the result is unknown, and the user must choose with `--files`. For `Alike`, that
-//! happens only if the joint verdict is the better one. Verdicts are ordered from the best to the
-//! worst: valid, unknown, invalid.
+//! *Both ways* means one by one, and then again as one history. The module `verdicts` compares the
+//! results.
 //!
 //! The first 2,000 records of each file decide. If another file begins after these records, the
 //! file is read to its end, to see whether the two overlap.
 
+mod verdicts;
+
 use std::path::{Path, PathBuf};
 
 use tribunal_histories::formats::{Kinship, Log, RealOrder, Survey};
-use tribunal_terminal::exit::Conclusion;
 
 use super::reading::Reading;
-use super::report::{FileReport, FlagVerdict};
-use super::resolution::command_line;
-use super::show;
 
 /// The number of records that are surveyed in each file. It is enough to meet the file's clients
 /// and busy keys, and takes a few milliseconds.
 const FIRST_RECORDS: usize = 2_000;
-
-const MAY_BE_A_PART: &str = "the files are also invalid as one history; if they are one, only \
-    `--files together` shows the real violation";
 
 /// Files that may belong together.
 pub struct FileGroup {
@@ -41,8 +34,9 @@ pub struct FileGroup {
     pub histories: Vec<Vec<PathBuf>>,
     /// All files of the group, in the order in which they are read together.
     joined: Vec<PathBuf>,
-    /// The closest kinship between files of different histories. A closer one compares as greater.
-    kinship: Kinship,
+    /// The closest kinship between files of different histories, or `None` if the group has only
+    /// one history. A closer kinship compares as greater.
+    kinship: Option<Kinship>,
 }
 
 /// Sorts the files into groups, in the order of their first files. `are_together` is true for
@@ -52,7 +46,7 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
     let one_history = |files: Vec<PathBuf>| FileGroup {
         joined: files.clone(),
         histories: vec![files],
-        kinship: Kinship::Apart,
+        kinship: None,
     };
     if files.len() < 2 {
         return vec![one_history(files)];
@@ -85,12 +79,12 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
         let histories = connect(related, |one, other| {
             kinship(one, other) == Kinship::Together
         });
-        let mut closest = Kinship::Apart;
+        let mut closest: Option<Kinship> = None;
         for (number, history) in histories.iter().enumerate() {
             for &earlier in histories[..number].iter().flatten() {
                 closest = history
                     .iter()
-                    .fold(closest, |it, file| it.max(kinship(earlier, *file)));
+                    .fold(closest, |it, file| it.max(Some(kinship(earlier, *file))));
             }
         }
 
@@ -173,88 +167,4 @@ impl FileGroup {
     pub fn files(&self) -> Vec<PathBuf> {
         self.joined.clone()
     }
-
-    /// Returns whether the files must also be checked as one history, given their separate
-    /// `reports`.
-    pub fn needs_joint_check(&self, reports: &[FileReport]) -> bool {
-        match self.kinship {
-            Kinship::Apart => false,
-            // Separate tests of one kind are common. If these were parts of one history, a part
-            // would fail for lack of another's writes.
-            Kinship::Alike => worst_of(reports) != Conclusion::Valid,
-            _ => true,
-        }
-    }
-
-    /// Makes the violations of a group of several files unknown, because another file could not be
-    /// parsed. That file may belong to one more client, and hold the writes that seem to be
-    /// missing.
-    pub fn doubt_violations(&self, reports: &mut [FileReport], unreadable: &Path) {
-        if self.files().len() < 2 {
-            return;
-        }
-
-        let unreadable = unreadable.display();
-        let is_invalid = |it: &&mut FileReport| it.verdict == Conclusion::Invalid;
-        for report in reports.iter_mut().filter(is_invalid) {
-            report.make_unknown(format!(
-                "it is invalid without {unreadable}, which may be a part of it; mend that file, or leave it out"
-            ));
-        }
-    }
-
-    /// Compares the verdict of all files `together` with their separate `reports`. If the verdicts
-    /// differ, usually replaces the reports with one that asks the user.
-    pub fn compare(
-        &self,
-        reports: &mut Vec<FileReport>,
-        mut together: FileReport,
-        reading: &Reading,
-    ) {
-        let verdict_apart = worst_of(reports);
-        let is_better_together = together.verdict < verdict_apart;
-        // If the files are invalid both apart and together, the separate violations may be
-        // artefacts, so warn. If the verdicts differ, these reports are replaced below.
-        if together.verdict == Conclusion::Invalid && self.kinship >= Kinship::InTurn {
-            let invalid = reports.iter_mut().filter(|it| it.verdict == verdict_apart);
-            invalid.for_each(|it| it.warn(MAY_BE_A_PART));
-        }
-        let are_separate_tests = self.kinship == Kinship::Alike && !is_better_together;
-        if together.verdict == verdict_apart || are_separate_tests {
-            return;
-        }
-        // The files follow each other, and are valid only together. A separate test would not find
-        // by chance exactly what an earlier one left, so they are one history.
-        if self.kinship == Kinship::InTurn && together.verdict == Conclusion::Valid {
-            *reports = vec![together];
-            return;
-        }
-
-        // `--files apart` checks each file alone. That verdict is known only if no history here has
-        // several files.
-        let are_single = self.histories.iter().all(|files| files.len() == 1);
-        let choices = [
-            ("--files together", Some(together.verdict)),
-            ("--files apart", are_single.then_some(verdict_apart)),
-        ];
-        let command = show::command(&self.files()) + &reading.to_flags();
-        let mut reason = "it depends on whether the files are one history:".to_owned();
-        // A report's `readings` are the flags that the user can choose from, each with its verdict.
-        together.readings.clear();
-        for (flags, verdict) in choices {
-            reason += &command_line(verdict, &format!("{command} {flags}"));
-            let flags = flags.to_owned();
-            together.readings.push(FlagVerdict { flags, verdict });
-        }
-
-        // Omit the examples of how the log's lines were read.
-        together.understood.clear();
-        together.make_unknown(reason);
-        *reports = vec![together];
-    }
-}
-
-fn worst_of(reports: &[FileReport]) -> Conclusion {
-    let verdicts = reports.iter().map(|it| it.verdict);
-    verdicts.max().unwrap_or(Conclusion::Unknown)
 }

@@ -7,6 +7,7 @@
 //!
 //! A `Reading` holds the flags with which the history was checked. A question is not raised if one
 //! of those flags has already answered it.
+//! An `InputFile` is the loaded history.
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::Judge;
 
 use super::check::Checked;
+use super::infer_spec::is_foreign;
 use super::initial_values;
 use super::load::InputFile;
 use super::reading::Reading;
@@ -30,9 +32,9 @@ pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
     let mut questions = Vec::new();
     // The check itself may have raised a question, about the order of calls with equal times.
     if let Some(mut question) = checked.question.clone() {
-        // One possible answer, that the times are rounded, has no flag and so is not listed. If
-        // that leaves a single answer, `verify` has no verdicts to compare. An *open-ended*
-        // question makes it ask the user anyway.
+        // This question may list only one answer, because the other has no flag: that the times are
+        // rounded. `verify` then has no verdicts to compare. It asks the user anyway if the
+        // question is *open-ended*, which says that the list is incomplete.
         question.is_open_ended |= question.answers.len() < 2;
         questions.push(question);
     }
@@ -46,84 +48,50 @@ pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
     questions
 }
 
-/// Returns the questions whose answers may change the verdict of a built-in checker. In order, they
-/// are about:
-///
-/// 1. which reads of a set or a counter must be right;
-/// 2. the meaning of nil, and the keys' initial values;
-/// 3. the meaning of a field with request ids, or with numbers that appends returned;
-/// 4. whatever the file's reader had to guess.
-///
-/// The first two can only excuse a violation, so a valid history does not raise them.
+/// Returns the questions whose answers may change the verdict of a built-in checker.
 pub fn open_questions(
-    case: &InputFile,
+    input: &InputFile,
     checker: Checker,
     is_valid: bool,
     reading: &Reading,
 ) -> Vec<Question> {
-    use Spec::{CasRegister, Counter, Kv, Log, Register, Set};
-    let (history, mut questions) = (&case.history, Vec::new());
-    let is_one_of = |specs: &[Spec]| specs.iter().any(|it| checker == Checker::Order(*it));
+    let history = &input.history;
+    let mut questions = Vec::new();
 
-    // A *converging* set or counter must be right only in its final reads.
-    //
-    // This question must come first. When `verify` tries an answer, it also passes the first answer
-    // of each earlier question. After the question about initial values, `--spec converging-set`
-    // would thus come with an `--initial`, which that checker refuses.
-    let may_converge = reading.spec.is_none() && is_one_of(&[Counter, Set]);
-    if !is_valid && may_converge && has_final_reads(history) {
-        let topic = "whether every read must be up to date, or only the final ones";
-        let answers = ["", "converging-"].map(|it| Choice::Spec(format!("{it}{}", checker.name())));
-        questions.push(Question::new(topic, answers));
-    }
-
-    // Our own header defines what values mean, and so do some formats. `because` explains a guessed
-    // workload, so it is set only for a file without that header.
-    let has_header = history.because.is_none();
-    let formats_with_fixed_meanings = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
-    let has_fixed_meanings =
-        has_header || formats_with_fixed_meanings.contains(&case.subject.format());
-    // A user who names the format with `--from` gets that format's usual meanings.
-    let has_named_format = reading.from.is_some();
-    if !is_valid && !has_fixed_meanings && !has_named_format {
-        let reads_single_values = is_one_of(&[Register, CasRegister, Kv, Counter]);
-        if reading.nil.is_none() && reads_single_values && has_unclear_nil(case) {
-            let topic = "whether a read of nil found an empty key (initial), or says nothing of the \
-                         value, as in Knossos (unknown)";
-            questions.push(Question::new(
-                topic,
-                [Nil::Initial, Nil::Unknown].map(Choice::Nil),
-            ));
-        }
-
-        // If `case` is only a `part` of a long log, the whole log may have settled this.
-        let is_initial_known =
-            reading.initial.is_some() || case.part.as_ref().is_some_and(|it| it.is_initial_known);
-        if !is_initial_known && !matches!(checker, Checker::Converging(_)) {
-            questions.extend(initial_values::ask_for_values(case, checker));
+    // These questions can only excuse a violation, and their order matters. When `verify` tries an
+    // answer, it also passes the first answer of each earlier question. With initial values first,
+    // `--spec converging-set` would come with an `--initial`, which that checker refuses.
+    if !is_valid {
+        questions.extend(about_convergence(history, checker, reading));
+        if !has_fixed_meanings(input, reading) {
+            questions.extend(about_nil(input, checker, reading));
+            questions.extend(about_initial_values(input, checker, reading));
         }
     }
+    questions.extend(about_request_ids(history));
+    questions.extend(about_offsets(history, checker));
 
-    let mut ask_meaning = |name: &str, topic: &str, meanings: [&str; 2]| {
-        let answers = meanings.map(|meaning| Choice::field(name, meaning));
-        questions.push(Question::new(topic, answers));
-    };
-    // The file has a field with the ids of requests, and so its retries were counted only once.
-    if let Some(id_field) = &history.request {
-        let topic = "whether a request and its retries take effect once, since the store knows their id \
-                     again (request_id), or each of them (none)";
-        ask_meaning(id_field, topic, ["request_id", "none"]);
-    }
-    // The file has a field with the numbers that appends returned, and these were not checked.
-    if let Some(number_field) = history.numbers.as_ref().filter(|_| is_one_of(&[Log])) {
-        let topic = "whether the numbers that appends returned are offsets, or say nothing (none)";
-        ask_meaning(number_field, topic, ["none", "offset"]);
-    }
-
-    // The reader may limit a question to valid or to invalid histories, with `if_valid`.
+    // The file's parser adds questions about whatever it had to guess. It may limit each to valid
+    // or to invalid histories.
     let applies = |it: &&Question| it.if_valid.is_none_or(|it| it == is_valid);
     questions.extend(history.asked().iter().filter(applies).cloned());
     questions
+}
+
+fn checks_one_of(checker: Checker, specs: &[Spec]) -> bool {
+    specs.iter().any(|it| checker == Checker::Order(*it))
+}
+
+/// Asks whether a set or a counter is *converging*: it must be right only in its final reads.
+fn about_convergence(history: &History, checker: Checker, reading: &Reading) -> Option<Question> {
+    let may_converge =
+        reading.spec.is_none() && checks_one_of(checker, &[Spec::Counter, Spec::Set]);
+    if !may_converge || !has_final_reads(history) {
+        return None;
+    }
+    let topic = "whether every read must be up to date, or only the final ones";
+    let answers = ["", "converging-"].map(|it| Choice::Spec(format!("{it}{}", checker.name())));
+    Some(Question::new(topic, answers))
 }
 
 /// Returns whether the history has final reads. Jepsen's tests of sets mark none, but pause before
@@ -136,19 +104,84 @@ fn has_final_reads(history: &History) -> bool {
     let pause = last_time(Kind::Invoke, "read")
         .zip(last_time(Kind::Ok, "add"))
         .map(|(read, add)| Duration::from_nanos(read.saturating_sub(add)));
-    let is_foreign_set = history.because.is_some() && history.header.workload == Spec::Set.name();
+    let is_foreign_set = is_foreign(history) && history.header.workload == Spec::Set.name();
     let has_unmarked_final_reads = is_foreign_set && pause >= Some(FINAL_PAUSE);
 
     !history.final_reads().is_empty() || has_unmarked_final_reads
 }
 
+/// Returns whether the meanings of nil and of unwritten keys are known. Our own header defines
+/// them, and so do some formats. A user who names a format with `--from` gets its usual meanings.
+fn has_fixed_meanings(input: &InputFile, reading: &Reading) -> bool {
+    let has_our_header = !is_foreign(&input.history);
+    let formats_with_fixed_meanings = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
+    has_our_header
+        || formats_with_fixed_meanings.contains(&input.subject.format())
+        || reading.from.is_some()
+}
+
+fn about_nil(input: &InputFile, checker: Checker, reading: &Reading) -> Option<Question> {
+    use Spec::{CasRegister, Counter, Kv, Register};
+
+    let reads_single_values = checks_one_of(checker, &[Register, CasRegister, Kv, Counter]);
+    if reading.nil.is_some() || !reads_single_values || !has_unclear_nil(input) {
+        return None;
+    }
+    let topic = "whether a read of nil found an empty key (initial), or says nothing of the \
+                 value, as in Knossos (unknown)";
+    Some(Question::new(
+        topic,
+        [Nil::Initial, Nil::Unknown].map(Choice::Nil),
+    ))
+}
+
 /// Returns whether a read returned nil, and the file does not say what that means.
-fn has_unclear_nil(case: &InputFile) -> bool {
-    let history = &case.history;
+fn has_unclear_nil(input: &InputFile) -> bool {
+    let history = &input.history;
     // Some files have an explicit way to say that a read found nothing, such as `404`.
     let marks_empty_reads = history.says_nothing;
     if history.header.nil != Nil::Initial || marks_empty_reads {
         return false;
     }
-    case.has_answer(|f, value| *value == Value::Null && matches!(f, "read" | "get"))
+    input.has_answer(|f, value| *value == Value::Null && matches!(f, "read" | "get"))
+}
+
+fn about_initial_values(
+    input: &InputFile,
+    checker: Checker,
+    reading: &Reading,
+) -> Option<Question> {
+    // Of a long, invalid log, `verify` may check only a `part` again: the keys that failed. The
+    // whole log may have shown their initial values.
+    let is_known_from_whole_log = input.part.as_ref().is_some_and(|it| it.is_initial_known);
+    let is_known = reading.initial.is_some() || is_known_from_whole_log;
+    if is_known || matches!(checker, Checker::Converging(_)) {
+        return None;
+    }
+    initial_values::ask_for_values(input, checker)
+}
+
+/// Asks whether the store deduplicates requests by their ids, if the file has such ids. The parser
+/// has assumed so, and has merged each request with its retries.
+fn about_request_ids(history: &History) -> Option<Question> {
+    let id_field = history.request.as_ref()?;
+    let topic = "whether a request and its retries take effect once, since the store knows their id \
+                 again (request_id), or each of them (none)";
+    Some(about_field(id_field, topic, ["request_id", "none"]))
+}
+
+/// Asks whether the numbers that the appends to a log returned are offsets. The parser has ignored
+/// them.
+fn about_offsets(history: &History, checker: Checker) -> Option<Question> {
+    let number_field = history.numbers.as_ref()?;
+    if checker != Checker::Order(Spec::Log) {
+        return None;
+    }
+    let topic = "whether the numbers that appends returned are offsets, or say nothing (none)";
+    Some(about_field(number_field, topic, ["none", "offset"]))
+}
+
+fn about_field(name: &str, topic: &str, meanings: [&str; 2]) -> Question {
+    let answers = meanings.map(|meaning| Choice::field(name, meaning));
+    Question::new(topic, answers)
 }

@@ -16,12 +16,16 @@
 //! - In the *proved* order, a2 and b2 move to new processes, so that all four calls overlap. That
 //!   is less than the log proves. A violation is certain, but a valid verdict may have missed one.
 //!
-//! `verify` begins with a guessed order. Most checkers take it as it is. If they find a violation,
-//! the log is checked again in the proved order. If that is valid, every possible guess is tried,
-//! as long as there are few.
+//! `verify` begins with a guessed order. Most checkers take the guess as fact. The linearizability
+//! checker ignores it, and tries all orders of each key by itself. The result decides the next
+//! step:
 //!
-//! The linearizability checker can ignore the guess by itself, key by key. For it, the log is
-//! loaded again only to get a counterexample.
+//! | checker | result | next step |
+//! |---|---|---|
+//! | linearizability | invalid | `explain_violation` looks for a clearer counterexample |
+//! | linearizability | each key is valid, but maybe not in the guessed order | `confirm_order` demands one order for all keys |
+//! | any other | invalid | `confirm_violation` checks the proved order, and then every guess |
+//! | any | any other | the verdict stands |
 //!
 //! A verdict may also rest on an assumption that only the user can confirm. It then gets a
 //! `question`, whose other answers the caller tries. The loaded history offers two, in
@@ -29,6 +33,9 @@
 //!
 //! - `about_sessions`: is each client really one session, or may several threads share its name?
 //! - `about_lines`: did events with equal times happen in the order of their lines?
+//!
+//! The history in the proved order is the source of `about_sessions`. In the guessed order, a log
+//! with separate lines for starts and ends is only sorted, and its sessions are not examined.
 
 use std::time::Duration;
 
@@ -63,9 +70,8 @@ const KEYS_UNDECIDED: &str = "each key fits, but the search for one order of all
 
 /// Returns whether a violation may depend on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
-    // A checker that ignores times does not mind the guess. But it still relies on sessions, and
-    // `about_sessions` is set if these are in doubt, as when several threads may share a client's
-    // name.
+    // A checker that ignores times does not mind which turn comes first. But it relies on sessions.
+    // Every guess takes each client for one session, which is unproved if `about_sessions` is set.
     let open = &case.history.open_order;
     open.is_guessed && (needs_times(case.judge) || open.about_sessions.is_some())
 }
@@ -98,13 +104,10 @@ pub fn check_proved(
 
     let guessed = check_guessed(case, reading, notice)?;
     let mut reloader = Reloader { reading, budget };
-    // Only the linearizability checker, which ignores the guess, reports findings about the ties.
-    // Any other checker has taken the guess as fact.
-    let tie_findings = guessed.ties;
-    match (guessed.verdict(), tie_findings) {
+    // `ties` has the findings of the linearizability checker, and is `None` for any other.
+    match (guessed.verdict(), guessed.ties) {
         (Invalid, Some(found)) => reloader.explain_violation(guessed, found.blamed_process),
         (Invalid, None) => reloader.confirm_violation(guessed),
-        // Each key is valid in some order, but the guess fails on some key, or was not decided.
         (Valid, Some(found)) if found.is_guess_right != Some(true) => {
             reloader.confirm_order(guessed, found.do_keys_agree)
         }
@@ -149,7 +152,8 @@ impl Reloader<'_> {
             return Ok(proved);
         }
 
-        // Let all tied calls overlap, except that those of the blamed client stay in sequence.
+        // Let all tied calls overlap, except that the blamed client keeps its turns. That is safe
+        // for one client: only two kept turns would need an order between them.
         let prompt = FilePrompt::new(&guessed.case.subject, self.reading);
         let case = load(prompt.with_ties(Ties::Proved, blamed_client))?;
         let proved = check(case, &with_short_timeout, &EarlyNotice::none())?;
@@ -172,7 +176,8 @@ impl Reloader<'_> {
         }
 
         let open = proved.case.history.open_order.clone();
-        // A checker that ignores times would fail in every guess.
+        // For a checker that ignores times, all guesses are alike. The proved order was valid only
+        // because it also gave up the sessions that are in doubt.
         let orders = match needs_times(guessed.case.judge) {
             true => self.try_all_orders(&proved)?,
             false => AllOrders::NoneFits,
@@ -208,9 +213,9 @@ impl Reloader<'_> {
         match do_keys_agree {
             Some(true) => ask_about_lines(&mut valid),
             Some(false) => {
+                // The keys have no common order, so every guess fails. The proved order supplies
+                // the question, and the first guess a counterexample.
                 let proved = self.load_with(&valid, Ties::Proved)?;
-                // The keys have no common order, so every guess fails. Take the first for a
-                // counterexample.
                 let mut refuted = self.check_with(&valid, Ties::Candidate(0))?;
                 refuted.report.warn(ASSUMES_ORDER);
                 refuted.question = proved.history.open_order.about_sessions;
@@ -277,11 +282,12 @@ impl Reloader<'_> {
     fn advise_on_ties(&self, case: &InputFile) -> String {
         let mut advice = "; record finer times".to_owned();
 
-        // Without the field that names the clients, there are no sessions, and so no ties to
-        // resolve. Suggest that only if sessions are the problem. A log with separate lines for
-        // starts and ends needs the field to pair them.
-        let field = case.history.client_field();
-        if let Some(field) = field.filter(|_| case.history.open_order.tied_clients > 0) {
+        // Without the field that names the clients, there are no sessions, and so no turns to
+        // order. That helps only a log with one line for each call: other logs need the field to
+        // pair starts with ends. In the guessed order, those logs count no `tied_clients`.
+        if let Some(field) = case.history.client_field()
+            && case.history.open_order.tied_clients > 0
+        {
             let without = self.reading.with(&Choice::field(field, "none").into());
             advice += &format!(
                 ", or leave it out:\n  {}",
@@ -293,12 +299,12 @@ impl Reloader<'_> {
 }
 
 /// Adds a question to a valid verdict, if lines with equal times may be in their real order. The
-/// verdict has allowed any order for them, and might be invalid in that one.
+/// verdict has allowed any order for these lines, and might be invalid in the order of the file.
 fn ask_about_lines(valid: &mut Checked) {
     valid.question = valid.case.history.open_order.about_lines.clone();
     if let Some(question) = &mut valid.question {
-        // The question lists "the lines are in order" first. But callers expect the first answer to
-        // be the one that the verdict assumed.
+        // A verdict's question begins with the answer that the verdict has assumed: here `--order
+        // time`. `about_lines` begins with `--order file`.
         question.answers.reverse();
     }
 }
