@@ -41,9 +41,11 @@ pub const DRAWN: (&str, &[u8]) = (LIMIT.name, &[0, 0, 0, 1, 1, 2, 4]);
 /// Returns `limit=1` as a *feature*, so that a default check adds it to the searches that it
 /// generates. With that value, the first write fills a queue and a message.
 pub fn feature() -> Feature {
-    Feature::named(LIMIT.name)
-        .setting(LIMIT.name, 1)
-        .needing(Limit::Operations, 1)
+    let mut feature = Feature::named(LIMIT.name).setting(LIMIT.name, 1);
+    // Only a write reaches a threshold. The feature adds one of its own, because the prefix of a
+    // search may have used up the others, as those that lead to a snapshot do.
+    feature.event = Some(Limit::Operations);
+    feature
 }
 
 /// The thresholds that follow from a system's bounds.
