@@ -21,7 +21,7 @@ pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(PRE_VOTE.name, 1), (CHECK_Q
 
 /// The number of states that all generated searches together may use. With this many, they take a
 /// little longer than the predefined searches.
-pub(super) const BUDGET: u64 = 9_000_000;
+pub(super) const BUDGET: u64 = 10_300_000;
 
 /// Returns the bases. `behind` names the prefix that a base starts from. No base has a client's
 /// write, because each leader adds an entry anyway.
@@ -29,11 +29,15 @@ pub(super) fn bases() -> Vec<Profile> {
     let pair = Bounds::of(2)
         .with(Limit::Elections, 1)
         .with(Limit::Timers, 1);
+    let growing = pair.with_setting(SETTINGS, SPARES.name, 1);
     vec![
         // Two new nodes.
         Profile::new("pair", pair),
         // n1 is the only member, and n2 can be added.
-        Profile::new("growing", pair.with_setting(SETTINGS, SPARES.name, 1)),
+        Profile::new("growing", growing),
+        // The whole life of a member: n2 can join, become a voter, and leave. From the base above,
+        // that is three steps wider, and the many pairs of features would use up the budget first.
+        Profile::new("passing", growing.with(Limit::Changes, 3)),
         // n1 leads, and all nodes know that its first entry is committed.
         Profile::new("elected", Bounds::of(3)).behind("elected"),
         // n1 has committed its first entry with n2, and crashed. n3 has received nothing.
