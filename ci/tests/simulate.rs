@@ -167,17 +167,23 @@ mod long_sweeps {
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_long_path_gives_way_to_a_shorter_one_of_another_seed() {
-        let bug = "simulate heartbeat --bug suspicion-never-withdrawn";
-        let words: Vec<&str> = bug.split(' ').collect();
+        // The first of these seeds that fails has a long path.
+        let bug = [
+            "simulate",
+            "heartbeat",
+            "--bug",
+            "suspicion-never-withdrawn",
+        ];
+        let words = [&bug[..], &["--seeds", "471..1470"]].concat();
         let (_, answer, _) = answered(&words);
-        let first = answer["seeds"]["run"].to_string();
+        let first = (470 + answer["seeds"]["run"].as_u64().expect("a count")).to_string();
         let seed = answer["failing"]["seed"].to_string();
         assert_ne!(seed, first);
         let shown = tribunal(&words).stdout;
         let why = format!("seed {seed}, which is easier to follow than seed {first}:");
         assert!(shown.contains(&why), "{shown}");
         assert!(!shown.contains(" 60. "), "{shown}");
-        let of_first = tribunal(&[&words[..], &["--seeds", &first]].concat());
+        let of_first = tribunal(&[&bug[..], &["--seeds", &first]].concat());
         assert!(of_first.stdout.contains(" 60. "), "{}", of_first.stdout);
     }
 

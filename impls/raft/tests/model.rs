@@ -186,7 +186,7 @@ mod long_sweeps {
             assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
             report.states_unique
         });
-        assert_eq!(counts, [372_649, 90_725, 15_029]);
+        assert_eq!(counts, [974_493, 257_989, 15_029]);
     }
 
     /// The shipped bounds without their crashes, to save time.

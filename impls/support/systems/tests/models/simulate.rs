@@ -95,7 +95,7 @@ const FOUND: [(&str, &str); 6] = [
         "follower-acks-before-sync",
         "Durability of Acknowledged Writes",
     ),
-    ("prevote-reply-counted-as-vote", "Election Safety"),
+    ("prevote-reply-counted-as-vote", "Leader Completeness"),
 ];
 
 /// A spare node is promoted, logs its own removal, and restarts with a commit index of 0. It must lead to
