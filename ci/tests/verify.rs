@@ -85,10 +85,10 @@ fn a_dequeue_of_unknown_outcome_may_take_as_many_elements_as_it_asked_for() {
         let (code, output) = after_lost_dequeue(asked);
         assert_eq!(code, 0, "{output}");
     }
-    for asked in ["2", "null"] {
+    for (asked, assumed) in [("2", "at most 2"), ("null", "at most 1")] {
         let (code, output) = after_lost_dequeue(asked);
         assert_eq!(code, 1, "{output}");
-        assert!(output.contains("was assumed to take no more"), "{output}");
+        assert!(output.contains(assumed), "{output}");
     }
 }
 

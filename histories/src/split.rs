@@ -127,9 +127,11 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
     let enqueue_of: HashMap<_, _> = enqueues.clone().map(|it| (&it.argument, it)).collect();
     let are_unique = enqueue_of.len() == enqueues.count();
     let unreturned = count_unreturned(&operations);
-    let has_unknown_batch = operations
+    let longest_unknown = operations
         .iter()
-        .any(|it| it.f == "dequeue" && it.outcome == Outcome::Info);
+        .filter(|it| it.f == "dequeue" && it.outcome == Outcome::Info)
+        .map(|it| unknown_batch_length(&it.argument, longest, unreturned))
+        .max();
 
     replace_with_parts(history, |begin, end| {
         let elements = match end.filter(|it| it.kind != Kind::Info) {
@@ -162,10 +164,9 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
 
     let warning = "a dequeue of several elements was checked element by element, not as one step";
     history.warnings.push(warning.to_owned());
-    if has_unknown_batch {
+    if let Some(length) = longest_unknown {
         history.warnings.push(format!(
-            "a dequeue with an unknown outcome was assumed to take no more elements than its \
-             argument asks for, or than the longest batch has ({longest})"
+            "a dequeue with an unknown outcome was assumed to take a batch of at most {length}"
         ));
     }
     Ok(())
