@@ -113,6 +113,25 @@ fn a_request_with_several_replayed_retries_is_one_operation() {
 }
 
 #[test]
+fn the_offset_next_to_a_polled_list_is_where_the_poll_began() {
+    let folder = TestFolder::new();
+    let path = folder.path().join("log.jsonl");
+    for (polled, expected) in [(r#"[[0,"a"],[1,"b"]]"#, 0), (r#"[[1,"b"]]"#, 1)] {
+        let lines = [
+            r#"{"client":"p","op":"send","value":"a","offset":0,"start":1,"end":2}"#,
+            r#"{"client":"p","op":"send","value":"b","offset":1,"start":3,"end":4}"#,
+            &format!(
+                r#"{{"client":"c","op":"poll","offset":0,"result":{polled},"start":5,"end":6}}"#
+            ),
+        ];
+        fs::write(&path, lines.join("\n")).expect("the folder is mine");
+
+        let done = tribunal(&["verify", &path.to_string_lossy()]);
+        assert_eq!(done.code, expected, "{}{}", done.stdout, done.stderr);
+    }
+}
+
+#[test]
 fn a_history_that_lost_lines_proves_nothing() {
     let (_out, path) = runs();
     let verdict = Path::new(&path).join("latest/verdict.json");

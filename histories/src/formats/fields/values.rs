@@ -151,6 +151,8 @@ fn take_result(fields: &mut RowFields, f: &str) -> Option<Value> {
 /// | `append` | `[offset, entry]` |
 /// | `send`, `produce` | `offset` |
 /// | `poll`, `consume` | `[[offset, entry]]` |
+///
+/// If a poll's response is such a list already, its offset is the one that it asked for.
 fn take_log_position(
     record: &mut OpRecord,
     fields: &mut RowFields,
@@ -169,6 +171,9 @@ fn take_log_position(
                 *answer = Some(Value::List(vec![offset, entry.clone()]));
             }
             ("send" | "produce", _, Some(offset)) => *answer = Some(offset),
+            ("poll" | "consume", None, Some(offset)) if answer.as_ref().is_some_and(is_batch) => {
+                *value = Some(offset);
+            }
             ("poll" | "consume", _, Some(offset)) if record.part != Begin => {
                 let entry = answer.take().or_else(|| value.take());
                 let entry = vec![offset, entry.unwrap_or_default()];
@@ -177,6 +182,14 @@ fn take_log_position(
             _ => {}
         }
     }
+}
+
+/// Returns whether a poll's response lists messages with their offsets, or is empty.
+fn is_batch(response: &Value) -> bool {
+    let is_message = |entry: &Value| matches!(entry.as_list(), Some([Value::Int(_), _]));
+    response
+        .as_list()
+        .is_some_and(|entries| entries.iter().all(is_message))
 }
 
 /// Takes the fields that few records have.
