@@ -163,6 +163,7 @@ pub struct Witness {
 
 impl Witness {
     /// Returns true for a write skew: two transactions that each missed the other's write.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn is_write_skew(&self) -> bool {
         let (kind, realtime) = (CycleKind::G2Item, false);
         self.anomaly == Anomaly::Cycle { kind, realtime } && self.operations.len() == 2

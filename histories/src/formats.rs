@@ -315,6 +315,7 @@ impl Input {
     }
 
     /// Opens the text that an earlier reading of `path` has kept.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn of_text(path: &Path, text: Arc<[u8]>, reading: ReadOptions) -> Self {
         let prefix = text[..text.len().min(SNIFF_BYTES as usize)].to_vec();
         let mut rest = Cursor::new(text);

@@ -26,6 +26,7 @@ pub fn violating(shape: Shape, moves: Range<usize>) -> impl Strategy<Value = His
 }
 
 /// Histories of transactions with this number of moves.
+#[doc(hidden)] // only for programs of earlier releases
 pub fn transactional(
     shape: transactions::Shape,
     moves: Range<usize>,

@@ -114,7 +114,7 @@ pub struct OpenOrder {
     /// The same kind of copy of [`OpenOrder::about_lines`].
     pub doubt_about_lines: Option<OpenQuestion>,
     /// The text of a pipe whose order was guessed. A pipe cannot be read again for another choice
-    /// of [`Ties`], so [`Input::of_text`](super::Input::of_text) reads this copy.
+    /// of [`Ties`], so a caller can read this copy instead.
     pub piped_text: Option<Arc<[u8]>>,
 }
 

@@ -210,13 +210,14 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 
     /// The slots and ballots in which an acceptor has voted.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn votes_of(&self, node: NodeId) -> impl Iterator<Item = (u64, B)> {
         let voted = self.ballots.iter();
         let voted = voted.filter(move |(_, votable)| votable.voters.contains(node));
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
-    /// Like [`Votes::votes_of`], but only for the slots after `slot`.
+    /// The slots after `slot` in which an acceptor has voted, with the ballots.
     pub fn votes_after(&self, slot: u64, node: NodeId) -> impl Iterator<Item = (u64, B)> {
         // `after` skips the leading entries for which the predicate holds.
         let later = self.ballots.after(move |(other, _)| *other <= slot);
