@@ -19,7 +19,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`pressure`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
+//! | [`pressure`], [`contention`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | replaces these phases in `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after the heal |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
