@@ -20,6 +20,7 @@ use crate::simulate::rng::RngStream;
 use crate::simulate::settling::SettlingAim;
 use crate::simulate::world::SimCluster;
 
+use super::calm::{CalmCluster, StageEnd, StageResult};
 use super::stall::{Stall, names_of, silence_hint, time_limit};
 use super::{LivenessPhase, LivenessResult, core_or_all};
 
@@ -63,18 +64,56 @@ impl LivenessPhase<'_> {
         if event_loop.world.broken.is_some() {
             return Some((event_loop, None));
         }
-        if !event_loop.is_done() {
-            let stall = no_progress(&event_loop, self.core);
-            return Some((event_loop, Some(stall)));
+        if event_loop.is_done() {
+            event_loop.counts.healed_slowest = event_loop.now;
+        } else {
+            match self.serves_further_clients(&event_loop) {
+                Ok(true) => {}
+                Err(StageEnd::Stopped) => return None,
+                Ok(false) | Err(_) => {
+                    let stall = no_progress(&event_loop, self.core);
+                    return Some((event_loop, Some(stall)));
+                }
+            }
         }
 
-        // The report counts the simulations whose core made progress, and gives the slowest one's
-        // time.
-        (event_loop.counts.healed, event_loop.counts.healed_slowest) = (1, event_loop.now);
+        // The report counts the simulations whose core made progress.
+        event_loop.counts.healed = 1;
         if self.core.len() < event_loop.world.state.size() {
             event_loop.counts.reach(WITH_NODES_DOWN);
         }
         self.settle(event_loop)
+    }
+
+    /// Returns whether the core was only idle because the clients had nothing left to ask.
+    ///
+    /// A plan has few operations. During a slow recovery, such as the wait for a lease to end, the
+    /// nodes may refuse them all. So further clients repeat them on a copy of the cluster.
+    fn serves_further_clients(&self, event_loop: &EventLoop) -> StageResult<bool> {
+        let ClientLoad::UntilSuccess { asked, .. } = &event_loop.load else {
+            return Ok(false);
+        };
+        let is_client_waiting = event_loop.world.owed_answer(self.core).is_some();
+        if event_loop.has_operation_left() || is_client_waiting || event_loop.is_flooded() {
+            return Ok(false);
+        }
+
+        let mut calm = CalmCluster::new(self, &event_loop.world);
+        let asked = Vec::from_iter(asked.iter().copied());
+        let pause = calm.timeouts(1);
+        for _ in 0..calm.event_loop.conditions.duration / pause {
+            for node in calm.live_nodes() {
+                if let Some(&operation) = calm.event_loop.rng.pick(&asked) {
+                    calm.event_loop.repeat(operation, node);
+                }
+            }
+            calm.wait(pause)?;
+
+            if calm.event_loop.repeats().has_succeeded {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Stops the clients, and waits until the healed nodes have left nothing behind.

@@ -106,6 +106,14 @@ fn a_leader_whose_promotion_and_removal_are_both_open_need_not_step_down() {
     assert!(report.failing.is_none(), "{report:?}");
 }
 
+/// The nodes wait for a lease to end, and meanwhile refuse every operation that the clients have left.
+#[test]
+fn a_core_whose_clients_have_run_out_of_operations_has_not_stalled() {
+    let report = shipped("paxos", &only_seed(None, 4_359_769_762_592_818));
+    assert!(report.failing.is_none(), "{report:?}");
+    assert_eq!(report.counts.healed, 1);
+}
+
 #[test]
 fn a_seeded_bug_is_found_with_a_shortened_path() {
     are_found(&FOUND[..1]);
