@@ -64,12 +64,16 @@ impl LivenessPhase<'_> {
         if event_loop.world.broken.is_some() {
             return Some((event_loop, None));
         }
+
+        // The report gives the slowest recovery. If only further clients are served, the time of
+        // the recovery is unknown, and is left out.
         if event_loop.is_done() {
             event_loop.counts.healed_slowest = event_loop.now;
         } else {
             match self.serves_further_clients(&event_loop) {
                 Ok(true) => {}
                 Err(StageEnd::Stopped) => return None,
+                // A panic in the copy is no progress either.
                 Ok(false) | Err(_) => {
                     let stall = no_progress(&event_loop, self.core);
                     return Some((event_loop, Some(stall)));
@@ -93,11 +97,16 @@ impl LivenessPhase<'_> {
         let ClientLoad::UntilSuccess { asked, .. } = &event_loop.load else {
             return Ok(false);
         };
+
+        // The stall is real if clients could still ask, if one has no response, or if the messages
+        // have multiplied.
         let is_client_waiting = event_loop.world.owed_answer(self.core).is_some();
         if event_loop.has_operation_left() || is_client_waiting || event_loop.is_flooded() {
             return Ok(false);
         }
 
+        // Ask every node, since perhaps only a leader accepts requests. The leader changes about
+        // once per election timeout at most, so ask that often, up to the stage's time limit.
         let mut calm = CalmCluster::new(self, &event_loop.world);
         let asked = Vec::from_iter(asked.iter().copied());
         let pause = calm.timeouts(1);
