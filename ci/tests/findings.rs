@@ -66,31 +66,6 @@ fn check<'a>(report: &'a Value, checker: &str) -> &'a Value {
 }
 
 #[test]
-fn replicas_that_differ_at_one_position_are_invalid() {
-    let mut raft = raft_with_writes();
-    assert!(until(Duration::from_secs(120), || {
-        raft.fault("fault kill n2");
-        let is_spoilt = spoil_write_of_n2(&raft);
-        raft.fault("heal");
-        is_spoilt
-    }));
-
-    drop(raft.process.0.stdin.take());
-    let (code, report) = raft.await_end();
-    assert_eq!(code, 1, "{report}");
-    assert_eq!(report["verdict"], "invalid");
-    let digest = check(&report, "digest");
-    assert_eq!(digest["verdict"], "invalid", "{report}");
-    let witness = digest["witness"].as_array().expect("two replicas");
-    assert_eq!(witness[0]["applied"], witness[1]["applied"]);
-    assert_ne!(witness[0]["digest"], witness[1]["digest"]);
-    assert!(
-        witness.iter().any(|replica| replica["node"] == "n2"),
-        "{digest}"
-    );
-}
-
-#[test]
 fn a_node_that_ends_unasked_is_invalid() {
     let (code, report) = with_a_node_signalled(Signal::SIGABRT);
     assert_eq!(code, Some(1), "{report}");
@@ -133,6 +108,36 @@ fn with_a_node_signalled(signal: Signal) -> (Option<i32>, Value) {
     let output = harness.wait_with_output().expect("the harness ends");
     let report = object(&String::from_utf8_lossy(&output.stdout));
     (output.status.code(), report)
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn replicas_that_differ_at_one_position_are_invalid() {
+        let mut raft = raft_with_writes();
+        assert!(until(Duration::from_secs(120), || {
+            raft.fault("fault kill n2");
+            let is_spoilt = spoil_write_of_n2(&raft);
+            raft.fault("heal");
+            is_spoilt
+        }));
+
+        drop(raft.process.0.stdin.take());
+        let (code, report) = raft.await_end();
+        assert_eq!(code, 1, "{report}");
+        assert_eq!(report["verdict"], "invalid");
+        let digest = check(&report, "digest");
+        assert_eq!(digest["verdict"], "invalid", "{report}");
+        let witness = digest["witness"].as_array().expect("two replicas");
+        assert_eq!(witness[0]["applied"], witness[1]["applied"]);
+        assert_ne!(witness[0]["digest"], witness[1]["digest"]);
+        assert!(
+            witness.iter().any(|replica| replica["node"] == "n2"),
+            "{digest}"
+        );
+    }
 }
 
 mod sweeps {

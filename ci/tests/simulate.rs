@@ -34,77 +34,6 @@ fn a_violation_is_named_before_its_path_is_shortened() {
     assert!(steps(&answered(&words).1) < steps(&report));
 }
 
-/// The first seed that fails with this bug only shows a node that never catches up.
-#[test]
-fn a_node_of_files_that_trusts_its_empty_folder_destroys_files() {
-    let words = ["simulate", "files", "--bug", "trusts-an-empty-folder"];
-    let seed = ["--seed", "17", "--shorten", "1ns"];
-
-    let (code, report, stderr) = answered(&[words, seed].concat());
-
-    assert_eq!(code, 1, "{report}");
-    assert!(stderr.contains("violates Names Lead to Chunks"), "{stderr}");
-}
-
-#[test]
-fn a_refutation_ends_in_the_command_that_repeats_it() {
-    let seeds = [
-        "--seeds",
-        "1..2000",
-        "--bug",
-        "stale-append-truncates-suffix",
-    ];
-    let (code, answer) = run_seeds(&seeds);
-    assert_eq!(
-        (code, &answer["verdict"]),
-        (1, &"invalid".into()),
-        "{answer}"
-    );
-    let words = answer["repeat"].as_str().expect("a command").to_owned();
-    let repeat: Vec<&str> = words.split(' ').skip(1).collect();
-    let repeated = tribunal(&repeat);
-    assert_eq!(repeated.code, 1, "{}", repeated.stderr);
-    let last: Vec<&str> = repeated.stdout.trim().lines().rev().take(3).collect();
-    assert_eq!(last[0], format!("again:   {words}"));
-    assert_eq!(
-        last[1],
-        format!(
-            "explore: {} explore violation.html",
-            words.split(' ').next().unwrap()
-        )
-    );
-    assert_eq!(last[2], format!("picture: {words} --html violation.html"));
-    let path = |answer: &Value| {
-        let properties = answer["properties"].as_array().expect("properties").clone();
-        let mut violated = properties
-            .iter()
-            .filter(|each| each["result"] == "violated");
-        violated.next().map(|each| each["path"].clone())
-    };
-    let (_, alone, _) = answered(&repeat);
-    assert!(path(&alone).is_some(), "{alone}");
-    assert_eq!(path(&alone), path(&answer));
-}
-
-#[test]
-fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
-    let (_, drawn) = run_seeds(&["--seeds", "1..5"]);
-    assert_eq!(drawn["settings"]["pre-vote"], json!([0, 1]), "{drawn}");
-    let set = ["--set", "pre-vote=0", "--set", "pre-vote=1"];
-    let bug = [
-        "--seeds",
-        "1..2000",
-        "--bug",
-        "prevote-reply-counted-as-vote",
-    ];
-    let (code, answer) = run_seeds(&[&bug[..], &set].concat());
-    assert_eq!(code, 1, "{answer}");
-    assert_eq!(answer["settings"]["pre-vote"], json!([1]));
-    assert_eq!(answer["failing"]["conditions"]["pre-vote"], "1");
-    let repeat = answer["repeat"].as_str().expect("a command");
-    assert!(repeat.contains(" --set pre-vote=1 --seed "), "{repeat}");
-}
-
 #[test]
 fn settings_that_no_cluster_has_together_are_refused_as_in_a_check() {
     let set = ["--set", "keep=3", "--set", "compact-after=3"];
@@ -149,6 +78,84 @@ fn a_setting_that_chooses_operations_is_not_replaced_by_a_workload() {
     }
     let both = tribunal(&[&words[..], &["--workload", "register"]].concat());
     assert!(both.stderr.contains("leave one out"), "{}", both.stderr);
+}
+
+mod core_sweeps {
+    use super::*;
+
+    /// The first seed that fails with this bug only shows a node that never catches up.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_of_files_that_trusts_its_empty_folder_destroys_files() {
+        let words = ["simulate", "files", "--bug", "trusts-an-empty-folder"];
+        let seed = ["--seed", "17", "--shorten", "1ns"];
+
+        let (code, report, stderr) = answered(&[words, seed].concat());
+
+        assert_eq!(code, 1, "{report}");
+        assert!(stderr.contains("violates Names Lead to Chunks"), "{stderr}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_refutation_ends_in_the_command_that_repeats_it() {
+        let seeds = [
+            "--seeds",
+            "1..2000",
+            "--bug",
+            "stale-append-truncates-suffix",
+        ];
+        let (code, answer) = run_seeds(&seeds);
+        assert_eq!(
+            (code, &answer["verdict"]),
+            (1, &"invalid".into()),
+            "{answer}"
+        );
+        let words = answer["repeat"].as_str().expect("a command").to_owned();
+        let repeat: Vec<&str> = words.split(' ').skip(1).collect();
+        let repeated = tribunal(&repeat);
+        assert_eq!(repeated.code, 1, "{}", repeated.stderr);
+        let last: Vec<&str> = repeated.stdout.trim().lines().rev().take(3).collect();
+        assert_eq!(last[0], format!("again:   {words}"));
+        assert_eq!(
+            last[1],
+            format!(
+                "explore: {} explore violation.html",
+                words.split(' ').next().unwrap()
+            )
+        );
+        assert_eq!(last[2], format!("picture: {words} --html violation.html"));
+        let path = |answer: &Value| {
+            let properties = answer["properties"].as_array().expect("properties").clone();
+            let mut violated = properties
+                .iter()
+                .filter(|each| each["result"] == "violated");
+            violated.next().map(|each| each["path"].clone())
+        };
+        let (_, alone, _) = answered(&repeat);
+        assert!(path(&alone).is_some(), "{alone}");
+        assert_eq!(path(&alone), path(&answer));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
+        let (_, drawn) = run_seeds(&["--seeds", "1..5"]);
+        assert_eq!(drawn["settings"]["pre-vote"], json!([0, 1]), "{drawn}");
+        let set = ["--set", "pre-vote=0", "--set", "pre-vote=1"];
+        let bug = [
+            "--seeds",
+            "1..2000",
+            "--bug",
+            "prevote-reply-counted-as-vote",
+        ];
+        let (code, answer) = run_seeds(&[&bug[..], &set].concat());
+        assert_eq!(code, 1, "{answer}");
+        assert_eq!(answer["settings"]["pre-vote"], json!([1]));
+        assert_eq!(answer["failing"]["conditions"]["pre-vote"], "1");
+        let repeat = answer["repeat"].as_str().expect("a command");
+        assert!(repeat.contains(" --set pre-vote=1 --seed "), "{repeat}");
+    }
 }
 
 mod long_sweeps {

@@ -206,31 +206,6 @@ fn a_suite_prints_its_verdict_even_if_stderr_is_closed() {
 }
 
 #[test]
-fn a_run_ends_in_good_order_when_its_suite_is_killed() {
-    for signal in [Signal::SIGTERM, Signal::SIGKILL] {
-        let folder = TestFolder::new();
-        let out = folder.path().join("runs");
-        let path = folder.path().join("long.toml");
-        let entry = "[[entry]]\nname = \"a\"\nseeds = \"1..5\"\n";
-        let command = "command = [\"run\", \"raft\", \"--time\", \"60s\"]\n";
-        fs::write(&path, format!("{entry}{command}")).unwrap();
-        let words = [&path, &out].map(|path| path.to_str().unwrap());
-        let suite = start(&["suite", words[0], "--out", words[1]]);
-        assert!(history_with_lines(&out, 20).is_some());
-        kill(Pid::from_raw(suite.id() as i32), signal).unwrap();
-        let said = done(&suite.wait_with_output().unwrap());
-        if signal == Signal::SIGTERM {
-            let verdict = &object(&said.stdout)["items"][0]["verdict"];
-            assert_eq!((said.code, verdict), (2, &"interrupted".into()));
-        }
-        // The run has checked its history so far, and its nodes are gone.
-        let limit = Duration::from_secs(20);
-        assert!(until(limit, || out.join("latest/verdict.json").exists()));
-        assert!(until(limit, || node_processes(&out).is_empty()));
-    }
-}
-
-#[test]
 fn an_invalid_campaign_is_refused_before_anything_runs() {
     let folder = TestFolder::new();
     let more = "[[entry]]\nname = \"bank\"\n\
@@ -243,6 +218,36 @@ fn an_invalid_campaign_is_refused_before_anything_runs() {
         "{}",
         done.stderr
     );
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_ends_in_good_order_when_its_suite_is_killed() {
+        for signal in [Signal::SIGTERM, Signal::SIGKILL] {
+            let folder = TestFolder::new();
+            let out = folder.path().join("runs");
+            let path = folder.path().join("long.toml");
+            let entry = "[[entry]]\nname = \"a\"\nseeds = \"1..5\"\n";
+            let command = "command = [\"run\", \"raft\", \"--time\", \"60s\"]\n";
+            fs::write(&path, format!("{entry}{command}")).unwrap();
+            let words = [&path, &out].map(|path| path.to_str().unwrap());
+            let suite = start(&["suite", words[0], "--out", words[1]]);
+            assert!(history_with_lines(&out, 20).is_some());
+            kill(Pid::from_raw(suite.id() as i32), signal).unwrap();
+            let said = done(&suite.wait_with_output().unwrap());
+            if signal == Signal::SIGTERM {
+                let verdict = &object(&said.stdout)["items"][0]["verdict"];
+                assert_eq!((said.code, verdict), (2, &"interrupted".into()));
+            }
+            // The run has checked its history so far, and its nodes are gone.
+            let limit = Duration::from_secs(20);
+            assert!(until(limit, || out.join("latest/verdict.json").exists()));
+            assert!(until(limit, || node_processes(&out).is_empty()));
+        }
+    }
 }
 
 mod sweeps {

@@ -88,24 +88,29 @@ fn assert_contains(value: &Value, expected: &str) {
     assert!(value.to_string().contains(expected), "{value}");
 }
 
-#[test]
-fn a_refused_cas_must_have_found_another_value_unless_the_manifest_says_otherwise() {
-    let system = ThinSystem::new();
-    let with_cas = MANIFEST.replace(r#""write", "#, r#""write", "cas", "#);
-    for (key, flaw, is_violation) in [
-        ("", "refuses", true),
-        ("", "none", false),
-        ("failed-cas = 'fail'", "refuses", false),
-    ] {
-        let manifest = system.0.path().join("system.toml");
-        fs::write(manifest, format!("{key}{with_cas}")).unwrap();
+mod core_sweeps {
+    use super::*;
 
-        let flags = format!("--time 0.5s --faults none --nodes 1 --set flaw={flaw}");
-        let (code, report, stderr) = system.run(&flags);
-        assert!(code < 3, "{stderr}");
-        assert_eq!(is_invalid(&report), is_violation, "{key} {flaw}: {report}");
-        let names_key = report["notes"].to_string().contains("failed-cas");
-        assert_eq!(names_key, is_violation, "{report}");
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_refused_cas_must_have_found_another_value_unless_the_manifest_says_otherwise() {
+        let system = ThinSystem::new();
+        let with_cas = MANIFEST.replace(r#""write", "#, r#""write", "cas", "#);
+        for (key, flaw, is_violation) in [
+            ("", "refuses", true),
+            ("", "none", false),
+            ("failed-cas = 'fail'", "refuses", false),
+        ] {
+            let manifest = system.0.path().join("system.toml");
+            fs::write(manifest, format!("{key}{with_cas}")).unwrap();
+
+            let flags = format!("--time 0.5s --faults none --nodes 1 --set flaw={flaw}");
+            let (code, report, stderr) = system.run(&flags);
+            assert!(code < 3, "{stderr}");
+            assert_eq!(is_invalid(&report), is_violation, "{key} {flaw}: {report}");
+            let names_key = report["notes"].to_string().contains("failed-cas");
+            assert_eq!(names_key, is_violation, "{report}");
+        }
     }
 }
 

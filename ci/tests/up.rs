@@ -115,53 +115,6 @@ fn next_object(output: &mut impl BufRead) -> Value {
     object(&line)
 }
 
-#[test]
-fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
-    let mut raft = UpSystem::raft("");
-    let killed = raft.fault("fault kill n1");
-    assert_eq!(
-        (&killed["id"], &killed["in_place"]),
-        (&json!(0), &json!(true))
-    );
-    assert_eq!(killed["effective"], true);
-    raft.await_writes();
-    raft.fault("fault pause n2");
-
-    assert_eq!(raft.fault("heal 1")["healed"], true);
-    let (_, listed) = raft.ask("fault");
-    let in_place = [0, 1].map(|id| listed["faults"][id]["in_place"].clone());
-    assert_eq!(in_place, [true, false]);
-
-    let restarted = raft.fault("heal");
-    assert!(
-        restarted["says"]
-            .as_str()
-            .unwrap()
-            .contains("n1 ready again")
-    );
-    let timed = raft.fault("fault kill leader --for 100ms");
-    assert_eq!(
-        (&timed["in_place"], &timed["healed"]),
-        (&json!(false), &json!(true))
-    );
-
-    // `down` and `up` print the same report.
-    let (code, report) = raft.ask("down");
-    assert_eq!((code, report.clone()), raft.await_end());
-    assert_eq!(report["verdict"], "valid", "{report}");
-    assert!(Path::new(raft.outline["page"].as_str().unwrap()).is_file());
-
-    let schedule = object(
-        &fs::read_to_string(raft.run().join("schedule.json"))
-            .unwrap()
-            .replace('\n', ""),
-    );
-    let kinds = [0, 1, 2].map(|id| schedule["faults"][id]["fault"].clone());
-    assert_eq!(kinds, ["kill", "pause", "kill"]);
-    assert_ne!(schedule["faults"][2]["for"], "0s");
-    assert!(raft.refusal("heal").contains("is over"));
-}
-
 mod needs_languages {
     use super::*;
 
@@ -293,6 +246,58 @@ mod needs_switch {
                 .unwrap()
                 .contains("no unsynced write was seen")
         );
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
+        let mut raft = UpSystem::raft("");
+        let killed = raft.fault("fault kill n1");
+        assert_eq!(
+            (&killed["id"], &killed["in_place"]),
+            (&json!(0), &json!(true))
+        );
+        assert_eq!(killed["effective"], true);
+        raft.await_writes();
+        raft.fault("fault pause n2");
+
+        assert_eq!(raft.fault("heal 1")["healed"], true);
+        let (_, listed) = raft.ask("fault");
+        let in_place = [0, 1].map(|id| listed["faults"][id]["in_place"].clone());
+        assert_eq!(in_place, [true, false]);
+
+        let restarted = raft.fault("heal");
+        assert!(
+            restarted["says"]
+                .as_str()
+                .unwrap()
+                .contains("n1 ready again")
+        );
+        let timed = raft.fault("fault kill leader --for 100ms");
+        assert_eq!(
+            (&timed["in_place"], &timed["healed"]),
+            (&json!(false), &json!(true))
+        );
+
+        // `down` and `up` print the same report.
+        let (code, report) = raft.ask("down");
+        assert_eq!((code, report.clone()), raft.await_end());
+        assert_eq!(report["verdict"], "valid", "{report}");
+        assert!(Path::new(raft.outline["page"].as_str().unwrap()).is_file());
+
+        let schedule = object(
+            &fs::read_to_string(raft.run().join("schedule.json"))
+                .unwrap()
+                .replace('\n', ""),
+        );
+        let kinds = [0, 1, 2].map(|id| schedule["faults"][id]["fault"].clone());
+        assert_eq!(kinds, ["kill", "pause", "kill"]);
+        assert_ne!(schedule["faults"][2]["for"], "0s");
+        assert!(raft.refusal("heal").contains("is over"));
     }
 }
 

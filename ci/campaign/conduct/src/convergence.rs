@@ -248,20 +248,25 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn replicas_that_are_only_slow_on_a_busy_host_are_not_blamed() {
-        let late = |second| if second < 200 { 61 } else { 100 };
-        assert_eq!(wait(600, late).await, (End::Agreed, 200));
-        // Each new element restarts the 10 s. The extension lasts at most as long as the limit.
-        assert_eq!(
-            wait(600, |second| second / 10).await,
-            (End::TimeUp, 2 * 180)
-        );
-    }
-
-    #[tokio::test(start_paused = true)]
     async fn no_extra_time_is_spent_if_it_cannot_change_the_verdict() {
         assert_eq!(wait(0, |_| 61).await, (End::TimeUp, 180));
         // At this rate, no extension could give the nodes enough time.
         assert_eq!(wait(990, |_| 61).await, (End::TimeUp, 180));
+    }
+
+    mod core_sweeps {
+        use super::*;
+
+        #[tokio::test(start_paused = true)]
+        #[ignore = "a sweep: run by .ci/run"]
+        async fn replicas_that_are_only_slow_on_a_busy_host_are_not_blamed() {
+            let late = |second| if second < 200 { 61 } else { 100 };
+            assert_eq!(wait(600, late).await, (End::Agreed, 200));
+            // Each new element restarts the 10 s. The extension lasts at most as long as the limit.
+            assert_eq!(
+                wait(600, |second| second / 10).await,
+                (End::TimeUp, 2 * 180)
+            );
+        }
     }
 }

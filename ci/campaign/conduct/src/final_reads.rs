@@ -347,14 +347,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn every_key_must_be_served_somewhere_and_no_node_need_serve_all() {
-        assert_eq!(read_shards(3, true).await, (0, 0));
-        assert_eq!(read_shards(2, true).await, (0, 0));
-        assert_eq!(read_shards(4, true).await, (3, 30));
-    }
-
-    #[tokio::test(start_paused = true)]
     async fn nodes_that_only_begin_to_refuse_keys_are_no_shards() {
         assert_eq!(read_shards(3, false).await, (3, 30));
+    }
+
+    mod core_sweeps {
+        use super::*;
+
+        #[tokio::test(start_paused = true)]
+        #[ignore = "a sweep: run by .ci/run"]
+        async fn every_key_must_be_served_somewhere_and_no_node_need_serve_all() {
+            assert_eq!(read_shards(3, true).await, (0, 0));
+            assert_eq!(read_shards(2, true).await, (0, 0));
+            assert_eq!(read_shards(4, true).await, (3, 30));
+        }
     }
 }

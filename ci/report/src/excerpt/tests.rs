@@ -41,51 +41,6 @@ fn sentences(history: &History, scope: Option<&Scope>, judged: &CheckerReport) -
 }
 
 #[test]
-fn a_part_of_the_registers_shows_the_same_anomalies_and_no_others() {
-    let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let mut cut_keys = 0;
-    for case in 0..60 {
-        let shape = Shape {
-            keys: [1, 2, 12][case % 3],
-            values: [0, 0, 5, 40][case % 4],
-            info_one_in: 50,
-            ..Shape::small(Object::CasRegister)
-        };
-        let script = Vec::from_iter((0..900).map(|_| rng.random()));
-        let mut history = violating(&shape, &script, rng.random());
-        // The client of the violation has a number that is too large to be packed.
-        for event in &mut history.events {
-            event.process = event.process.min(Process::Client(1_000_000));
-        }
-        let (file, judged) = save_and_check(&history, Checker::Order(Spec::CasRegister));
-
-        let packed = PackedHistory::read(file.path(), &ReadOptions::default(), |_| true)
-            .unwrap()
-            .unwrap();
-        let witness = judged.unordered.as_ref().unwrap();
-        let excerpt = of_registers(&packed, witness, &judged.broken, MEMORY);
-        let scope = excerpt.scope.unwrap();
-
-        assert_eq!(
-            sentences(&excerpt.history, Some(&scope), &judged),
-            sentences(&history, None, &judged),
-            "case {case}"
-        );
-        let on_key = |all: &History| {
-            all.client_events()
-                .filter(|it| it.kind == Kind::Invoke && it.key == witness.key)
-                .count()
-        };
-        assert_eq!(
-            on_key(&excerpt.history) + scope.missing_before + scope.missing_after,
-            on_key(&history)
-        );
-        cut_keys += usize::from(scope.is_key_cut());
-    }
-    assert!((20..60).contains(&cut_keys), "{cut_keys}");
-}
-
-#[test]
 fn a_part_of_the_transactions_shows_a_loss_and_a_repetition() {
     let mut events = Vec::new();
     let mut commit = |f: &str, key: i64, asked: Value, found: Value| {
@@ -172,4 +127,54 @@ fn a_key_that_ends_without_its_write_gets_room_before_those_with_stale_reads() {
             .unwrap()
             .ends_with("left out 34 of 50 suspect keys.")
     );
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_part_of_the_registers_shows_the_same_anomalies_and_no_others() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut cut_keys = 0;
+        for case in 0..60 {
+            let shape = Shape {
+                keys: [1, 2, 12][case % 3],
+                values: [0, 0, 5, 40][case % 4],
+                info_one_in: 50,
+                ..Shape::small(Object::CasRegister)
+            };
+            let script = Vec::from_iter((0..900).map(|_| rng.random()));
+            let mut history = violating(&shape, &script, rng.random());
+            // The client of the violation has a number that is too large to be packed.
+            for event in &mut history.events {
+                event.process = event.process.min(Process::Client(1_000_000));
+            }
+            let (file, judged) = save_and_check(&history, Checker::Order(Spec::CasRegister));
+
+            let packed = PackedHistory::read(file.path(), &ReadOptions::default(), |_| true)
+                .unwrap()
+                .unwrap();
+            let witness = judged.unordered.as_ref().unwrap();
+            let excerpt = of_registers(&packed, witness, &judged.broken, MEMORY);
+            let scope = excerpt.scope.unwrap();
+
+            assert_eq!(
+                sentences(&excerpt.history, Some(&scope), &judged),
+                sentences(&history, None, &judged),
+                "case {case}"
+            );
+            let on_key = |all: &History| {
+                all.client_events()
+                    .filter(|it| it.kind == Kind::Invoke && it.key == witness.key)
+                    .count()
+            };
+            assert_eq!(
+                on_key(&excerpt.history) + scope.missing_before + scope.missing_after,
+                on_key(&history)
+            );
+            cut_keys += usize::from(scope.is_key_cut());
+        }
+        assert!((20..60).contains(&cut_keys), "{cut_keys}");
+    }
 }

@@ -328,17 +328,22 @@ async fn a_line_counts_from_the_latest_action_on() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_time_of_the_run_ends_any_step() {
-    for script in [
-        "pause n1; hold 9h",
-        "pause n1 --for 9h",
-        "pause n1 --for 1s --at 9h",
-    ] {
-        let events = played(script).await;
-        assert!(
-            events.contains("600s heal n1") && events.ends_with("--time"),
-            "{events}"
-        );
+mod core_sweeps {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn the_time_of_the_run_ends_any_step() {
+        for script in [
+            "pause n1; hold 9h",
+            "pause n1 --for 9h",
+            "pause n1 --for 1s --at 9h",
+        ] {
+            let events = played(script).await;
+            assert!(
+                events.contains("600s heal n1") && events.ends_with("--time"),
+                "{events}"
+            );
+        }
     }
 }

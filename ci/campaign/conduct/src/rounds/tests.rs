@@ -136,38 +136,6 @@ fn names() -> impl Strategy<Value = String> {
     prop_oneof![3 => ours.prop_map(str::to_owned), 1 => "[a-z]{1,9}"]
 }
 
-proptest! {
-    // Each case has three loads.
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
-
-    #[test]
-    fn a_scenario_a_script_of_any_name_and_a_schedule_agree(
-        name in names(),
-        victim in 1..=3_u8,
-        seconds in prop_oneof![0..LIMIT_SECONDS - 1, LIMIT_SECONDS + 3..99],
-        more in 3..9_u32,
-        has_reads: bool,
-        is_everywhere: bool,
-    ) {
-        let mut expected = None;
-        if seconds > LIMIT_SECONDS {
-            expected = Some(match (has_reads, is_everywhere) {
-                (true, true) => "no node served a read".to_owned(),
-                (true, false) => format!("n{victim} served no read"),
-                (false, true) => "no write was acknowledged".to_owned(),
-                (false, false) => format!("no write was acknowledged by n{victim}"),
-            });
-        }
-
-        let flaw = Flaw::Outage { time: seconds * SECOND, has_reads, is_everywhere };
-        for source in [Source::Scenario, Source::Script(&name), Source::Schedule(more)] {
-            let (course, restarts) = play(source, victim, flaw);
-            prop_assert_eq!(&course.lapse().map(ToString::to_string), &expected);
-            prop_assert_eq!(restarts, if expected.is_some() { 1 } else { 2 });
-        }
-    }
-}
-
 #[test]
 fn a_wrong_key_is_seen_before_a_restart_cures_it_and_a_loss_ends_a_run_without_a_time() {
     for (source, severity, expected_restarts) in [
@@ -191,5 +159,42 @@ fn a_wrong_key_is_seen_before_a_restart_cures_it_and_a_loss_ends_a_run_without_a
             (restarts, course.has_failed_round),
             (expected_restarts, expected_restarts == 1)
         );
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    proptest! {
+        // Each case has three loads.
+        #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn a_scenario_a_script_of_any_name_and_a_schedule_agree(
+            name in names(),
+            victim in 1..=3_u8,
+            seconds in prop_oneof![0..LIMIT_SECONDS - 1, LIMIT_SECONDS + 3..99],
+            more in 3..9_u32,
+            has_reads: bool,
+            is_everywhere: bool,
+        ) {
+            let mut expected = None;
+            if seconds > LIMIT_SECONDS {
+                expected = Some(match (has_reads, is_everywhere) {
+                    (true, true) => "no node served a read".to_owned(),
+                    (true, false) => format!("n{victim} served no read"),
+                    (false, true) => "no write was acknowledged".to_owned(),
+                    (false, false) => format!("no write was acknowledged by n{victim}"),
+                });
+            }
+
+            let flaw = Flaw::Outage { time: seconds * SECOND, has_reads, is_everywhere };
+            for source in [Source::Scenario, Source::Script(&name), Source::Schedule(more)] {
+                let (course, restarts) = play(source, victim, flaw);
+                prop_assert_eq!(&course.lapse().map(ToString::to_string), &expected);
+                prop_assert_eq!(restarts, if expected.is_some() { 1 } else { 2 });
+            }
+        }
     }
 }

@@ -394,39 +394,6 @@ fn faults_at_waits(rounds: &[Vec<Step>]) -> Vec<Vec<FaultKind>> {
 }
 
 #[test]
-fn a_walk_keeps_to_every_contract_and_never_needs_a_wait() {
-    let contracts = [
-        "",
-        "kill = 'one'",
-        "kill.by-itself = 'one', power-loss.by-itself = 'minority'",
-        "partition = 'one', pause = 'minority', power-loss = 'all'",
-        "partition.by-itself = 'minority', kill = 'none'",
-        "partition = 'none', pause = 'none'",
-    ];
-    let mut plans = vec![plan_of(SERVICES, json!({})), planned("patroni", 1)];
-    for (stands, nodes) in contracts.into_iter().zip([5, 3, 5, 4, 5, 2]) {
-        for node in [NODE, LED_NODE] {
-            let lines = format!("{node}\ncontract.stands = {{ {stands} }}");
-            plans.push(plan_of(&lines, json!({ "nodes": nodes })));
-        }
-    }
-
-    for steps in plans.iter().flat_map(walks_of) {
-        assert!(steps.iter().any(Step::is_action));
-        for step in &steps {
-            let can_stall = match step {
-                Step::Await(wait) => !wait.is_optional || wait.within.is_none(),
-                Step::Name(naming) => naming.choice == NodeChoice::Leader && !naming.or_any,
-                Step::Fault(fault) if fault.kind() == FaultKind::HELD_LINKS => false,
-                Step::Fault(fault) => fault.within.is_none() || !fault.is_held(),
-                _ => false,
-            };
-            assert!(!can_stall, "{step} in {}", text_of(&steps));
-        }
-    }
-}
-
-#[test]
 fn a_walk_has_no_heal_between_its_cuts_and_restarts_the_node_that_both_spare() {
     let mut rounds = walks_of(&plan_of(LED_NODE, json!({})));
     rounds.retain(|steps| text_of(steps).contains("cut1"));
@@ -454,23 +421,6 @@ fn a_restart_takes_the_place_of_a_cut_if_the_contract_has_no_room_for_both() {
         text.contains("kill cut") && !text.contains("pivot"),
         "{text}"
     );
-}
-
-#[test]
-fn a_walk_holds_links_and_contends_only_where_the_user_and_the_system_allow_it() {
-    let delays_harm = format!("{NODE}contract.stands.packet = 'none'");
-    for (lines, fields, expected) in [
-        (NODE, json!({}), (true, true)),
-        (SERVICES, json!({}), (true, true)),
-        (&delays_harm, json!({}), (false, true)),
-        (NODE, json!({ "faults": "kill,partition" }), (false, true)),
-        (NODE, json!({ "rate": 50 }), (true, false)),
-        (NODE, json!({ "test": ["true"] }), (true, false)),
-    ] {
-        let text = text_of(&walks_of(&plan_of(lines, fields.clone())).concat());
-        let found = (text.contains("held-links"), text.contains("contention"));
-        assert_eq!(found, expected, "{lines} {fields}");
-    }
 }
 
 #[test]
@@ -594,5 +544,61 @@ proptest! {
 
         let last = faults.iter().filter(|it| it.starts_with(LAST_JOBS));
         prop_assert_eq!(last.count(), names.len() - 1);
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_walk_keeps_to_every_contract_and_never_needs_a_wait() {
+        let contracts = [
+            "",
+            "kill = 'one'",
+            "kill.by-itself = 'one', power-loss.by-itself = 'minority'",
+            "partition = 'one', pause = 'minority', power-loss = 'all'",
+            "partition.by-itself = 'minority', kill = 'none'",
+            "partition = 'none', pause = 'none'",
+        ];
+        let mut plans = vec![plan_of(SERVICES, json!({})), planned("patroni", 1)];
+        for (stands, nodes) in contracts.into_iter().zip([5, 3, 5, 4, 5, 2]) {
+            for node in [NODE, LED_NODE] {
+                let lines = format!("{node}\ncontract.stands = {{ {stands} }}");
+                plans.push(plan_of(&lines, json!({ "nodes": nodes })));
+            }
+        }
+
+        for steps in plans.iter().flat_map(walks_of) {
+            assert!(steps.iter().any(Step::is_action));
+            for step in &steps {
+                let can_stall = match step {
+                    Step::Await(wait) => !wait.is_optional || wait.within.is_none(),
+                    Step::Name(naming) => naming.choice == NodeChoice::Leader && !naming.or_any,
+                    Step::Fault(fault) if fault.kind() == FaultKind::HELD_LINKS => false,
+                    Step::Fault(fault) => fault.within.is_none() || !fault.is_held(),
+                    _ => false,
+                };
+                assert!(!can_stall, "{step} in {}", text_of(&steps));
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_walk_holds_links_and_contends_only_where_the_user_and_the_system_allow_it() {
+        let delays_harm = format!("{NODE}contract.stands.packet = 'none'");
+        for (lines, fields, expected) in [
+            (NODE, json!({}), (true, true)),
+            (SERVICES, json!({}), (true, true)),
+            (&delays_harm, json!({}), (false, true)),
+            (NODE, json!({ "faults": "kill,partition" }), (false, true)),
+            (NODE, json!({ "rate": 50 }), (true, false)),
+            (NODE, json!({ "test": ["true"] }), (true, false)),
+        ] {
+            let text = text_of(&walks_of(&plan_of(lines, fields.clone())).concat());
+            let found = (text.contains("held-links"), text.contains("contention"));
+            assert_eq!(found, expected, "{lines} {fields}");
+        }
     }
 }

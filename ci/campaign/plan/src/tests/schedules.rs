@@ -225,46 +225,51 @@ fn assert_is_read_back(plan: &Plan, schedule: &Schedule, out: &Path) {
     assert_eq!(replayed.to_toml(out).unwrap(), plan.to_toml(out).unwrap());
 }
 
-#[test]
-fn every_schedule_is_within_the_contract_has_no_overlap_and_is_read_back() {
-    let drawn = Cell::new(0);
-    let mut runner = TestRunner::new(ProptestConfig {
-        cases: 2 * ProptestConfig::default().cases,
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    });
+mod core_sweeps {
+    use super::*;
 
-    let result = runner.run(&(systems(), options()), |(system, fields)| {
-        let folder = tempfile::tempdir().unwrap();
-        let (plan, schedule) = match draw(&system, fields.clone(), folder.path()) {
-            Ok(planned) => planned,
-            Err(error) if is_usage(&error) => return Ok(()),
-            Err(error) => panic!("{error:#}"),
-        };
-        drawn.set(drawn.get() + u32::from(!schedule.faults.is_empty()));
-
-        assert_eq!(node_name(1), "n1");
-        with_names(plan.system.names(), || {
-            assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
-            assert_eq!(schedule.find_overlap(plan.system.nodes), None);
-            assert_survives_as_steps(&schedule, plan.system.nodes);
-            for script in dry_runs(&plan) {
-                assert!(plan.system.is_promised(&script), "{}", script.to_json());
-            }
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_schedule_is_within_the_contract_has_no_overlap_and_is_read_back() {
+        let drawn = Cell::new(0);
+        let mut runner = TestRunner::new(ProptestConfig {
+            cases: 2 * ProptestConfig::default().cases,
+            failure_persistence: None,
+            ..ProptestConfig::default()
         });
-        if let SystemShape::Cluster(service) = &system {
-            assert_few_are_stopped(service, plan.faults.draw.max_faulty, &schedule);
-        }
-        assert!(schedule.end() <= plan.time.length.0);
-        assert_eq!(draw(&system, fields, folder.path()).unwrap().1, schedule);
-        assert_is_read_back(&plan, &schedule, folder.path());
-        Ok(())
-    });
 
-    result.unwrap();
-    assert!(
-        drawn.get() >= runner.config().cases / 2,
-        "only {} plans had faults",
-        drawn.get()
-    );
+        let result = runner.run(&(systems(), options()), |(system, fields)| {
+            let folder = tempfile::tempdir().unwrap();
+            let (plan, schedule) = match draw(&system, fields.clone(), folder.path()) {
+                Ok(planned) => planned,
+                Err(error) if is_usage(&error) => return Ok(()),
+                Err(error) => panic!("{error:#}"),
+            };
+            drawn.set(drawn.get() + u32::from(!schedule.faults.is_empty()));
+
+            assert_eq!(node_name(1), "n1");
+            with_names(plan.system.names(), || {
+                assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
+                assert_eq!(schedule.find_overlap(plan.system.nodes), None);
+                assert_survives_as_steps(&schedule, plan.system.nodes);
+                for script in dry_runs(&plan) {
+                    assert!(plan.system.is_promised(&script), "{}", script.to_json());
+                }
+            });
+            if let SystemShape::Cluster(service) = &system {
+                assert_few_are_stopped(service, plan.faults.draw.max_faulty, &schedule);
+            }
+            assert!(schedule.end() <= plan.time.length.0);
+            assert_eq!(draw(&system, fields, folder.path()).unwrap().1, schedule);
+            assert_is_read_back(&plan, &schedule, folder.path());
+            Ok(())
+        });
+
+        result.unwrap();
+        assert!(
+            drawn.get() >= runner.config().cases / 2,
+            "only {} plans had faults",
+            drawn.get()
+        );
+    }
 }

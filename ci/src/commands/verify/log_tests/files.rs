@@ -154,23 +154,6 @@ fn the_files_may_have_different_formats() {
 }
 
 #[test]
-fn only_the_end_of_a_long_file_shows_whether_the_next_one_follows_it() {
-    let counts = |client: &str, first: u32| {
-        let lines = (first..first + 2_100).map(|at| format!("{client},incr,,{at}0,{at}5\n"));
-        let read = format!("{client},get,2100,{0}0,{0}5\n", first + 2_100);
-        format!(
-            "client,op,result,start,end\n{}{read}",
-            String::from_iter(lines)
-        )
-    };
-    let in_turn = [counts("a", 1), counts("b", 9_000)];
-    assert_eq!(verdicts(&in_turn, &[]), [Unknown]);
-
-    let overlapping = [counts("a", 1), counts("b", 2_050)];
-    assert_eq!(verdicts(&overlapping, &[]), [Invalid]);
-}
-
-#[test]
 fn files_without_times_have_no_order() {
     let call = |process: u8, f: &str| {
         let event =
@@ -210,35 +193,58 @@ fn files_without_clients_that_are_invalid_either_way_name_the_other_way() {
     );
 }
 
-#[test]
-fn the_broken_keys_of_a_long_log_stand_for_it() {
-    // Two clients take their turns in the same ticks, and read twice in each.
-    let log = |client: u32, has_stale_read: bool| {
-        let mut text = "thread,op,key,value,start,end\n".to_owned();
-        for tick in 1..=17_000 {
-            let key = format!("k{}", 2 * (tick % 20) + client);
-            let seen = if has_stale_read && tick == 9_000 {
-                tick - 20
-            } else {
-                tick
-            };
-            text += &format!("{client},write,{key},{tick},{},{tick}\n", tick - 1);
-            text += &format!("{client},read,{key},{seen},{tick},{tick}\n").repeat(2);
-        }
-        text
-    };
+mod core_sweeps {
+    use super::*;
 
-    let reports = verify_files(&[log(0, false), log(1, true)], &["--files", "together"]);
-    let report = &reports[0];
-    assert_eq!(
-        (report.verdict, report.operations, report.keys),
-        (Invalid, 102_000, 40)
-    );
-    assert!(report.says.as_ref().unwrap().starts_with("A stale read"));
-    assert_eq!(report.anomalies.holds, None);
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_broken_keys_of_a_long_log_stand_for_it() {
+        // Two clients take their turns in the same ticks, and read twice in each.
+        let log = |client: u32, has_stale_read: bool| {
+            let mut text = "thread,op,key,value,start,end\n".to_owned();
+            for tick in 1..=17_000 {
+                let key = format!("k{}", 2 * (tick % 20) + client);
+                let seen = if has_stale_read && tick == 9_000 {
+                    tick - 20
+                } else {
+                    tick
+                };
+                text += &format!("{client},write,{key},{tick},{},{tick}\n", tick - 1);
+                text += &format!("{client},read,{key},{seen},{tick},{tick}\n").repeat(2);
+            }
+            text
+        };
 
-    let last = report.anomalies.examples[0].steps.last().unwrap();
-    assert!(last.origin.as_ref().unwrap().lines().ends_with("2:27000"));
+        let reports = verify_files(&[log(0, false), log(1, true)], &["--files", "together"]);
+        let report = &reports[0];
+        assert_eq!(
+            (report.verdict, report.operations, report.keys),
+            (Invalid, 102_000, 40)
+        );
+        assert!(report.says.as_ref().unwrap().starts_with("A stale read"));
+        assert_eq!(report.anomalies.holds, None);
+
+        let last = report.anomalies.examples[0].steps.last().unwrap();
+        assert!(last.origin.as_ref().unwrap().lines().ends_with("2:27000"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_the_end_of_a_long_file_shows_whether_the_next_one_follows_it() {
+        let counts = |client: &str, first: u32| {
+            let lines = (first..first + 2_100).map(|at| format!("{client},incr,,{at}0,{at}5\n"));
+            let read = format!("{client},get,2100,{0}0,{0}5\n", first + 2_100);
+            format!(
+                "client,op,result,start,end\n{}{read}",
+                String::from_iter(lines)
+            )
+        };
+        let in_turn = [counts("a", 1), counts("b", 9_000)];
+        assert_eq!(verdicts(&in_turn, &[]), [Unknown]);
+
+        let overlapping = [counts("a", 1), counts("b", 2_050)];
+        assert_eq!(verdicts(&overlapping, &[]), [Invalid]);
+    }
 }
 
 mod sweeps {

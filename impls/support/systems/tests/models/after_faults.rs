@@ -339,13 +339,6 @@ fn a_disk_with_256_outstanding_persists_goes_on() {
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
 }
 
-#[test]
-fn three_voters_of_zab_survive_a_partial_partition() {
-    let report = with_settings("zab", &[("check-quorum", 1), ("observers", 1)], 2..=32);
-    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
-    assert!(tally(&report, TAKES_WRITES).judged > 0);
-}
-
 mod long_sweeps {
     use super::*;
 
@@ -395,5 +388,13 @@ mod core_sweeps {
         let exempt = writes(0);
         assert_eq!(exempt.judged, 0);
         assert!(exempt.exemption.unwrap().contains("no check-quorum"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn three_voters_of_zab_survive_a_partial_partition() {
+        let report = with_settings("zab", &[("check-quorum", 1), ("observers", 1)], 2..=32);
+        assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
+        assert!(tally(&report, TAKES_WRITES).judged > 0);
     }
 }

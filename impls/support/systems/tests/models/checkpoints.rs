@@ -42,42 +42,6 @@ fn established(report: Report) -> String {
 }
 
 #[test]
-fn a_search_in_parts_establishes_what_one_at_once_does() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let raft = Bounds::of(3).with(Limit::Elections, 1);
-    let cases = [
-        ("raft", raft.with(Limit::Crashes, 1), None),
-        (
-            "raft",
-            raft.with(Limit::Operations, 1),
-            Some("Whoever Is Healed Catches Up"),
-        ),
-        ("tla-two-phase", Bounds::of(5), None),
-    ];
-    for (place, (system, bounds, property)) in cases.into_iter().enumerate() {
-        let whole_options = CheckOptions {
-            engine: Engine::Compact,
-            property: property.map(str::to_owned),
-            threads: 1,
-            ..CheckOptions::new(bounds)
-        };
-        let whole = check(system, &whole_options, u64::MAX).expect(system);
-        let tried = (0..20).find_map(|attempt| {
-            let parts = CheckOptions {
-                checkpoint: Some(folder.path().join(format!("{place}-{attempt}"))),
-                ..whole_options.clone()
-            };
-            Some((in_parts(system, &parts, whole.states_unique)?, parts))
-        });
-        let (last, parts) = tried.expect(system);
-        let again = check(system, &parts, u64::MAX).expect(system);
-        let whole = established(whole);
-        assert_eq!(established(last), whole);
-        assert_eq!(established(again), whole, "its end is known as well");
-    }
-}
-
-#[test]
 fn a_search_that_cannot_be_kept_says_so() {
     let folder = tempfile::tempdir().expect("a folder");
     let options = CheckOptions {
@@ -124,5 +88,46 @@ fn a_file_that_is_not_of_this_search_is_refused() {
         let mut other = whole.clone();
         other[place] ^= 1;
         refused(2, &other, "damaged");
+    }
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_search_in_parts_establishes_what_one_at_once_does() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let raft = Bounds::of(3).with(Limit::Elections, 1);
+        let cases = [
+            ("raft", raft.with(Limit::Crashes, 1), None),
+            (
+                "raft",
+                raft.with(Limit::Operations, 1),
+                Some("Whoever Is Healed Catches Up"),
+            ),
+            ("tla-two-phase", Bounds::of(5), None),
+        ];
+        for (place, (system, bounds, property)) in cases.into_iter().enumerate() {
+            let whole_options = CheckOptions {
+                engine: Engine::Compact,
+                property: property.map(str::to_owned),
+                threads: 1,
+                ..CheckOptions::new(bounds)
+            };
+            let whole = check(system, &whole_options, u64::MAX).expect(system);
+            let tried = (0..20).find_map(|attempt| {
+                let parts = CheckOptions {
+                    checkpoint: Some(folder.path().join(format!("{place}-{attempt}"))),
+                    ..whole_options.clone()
+                };
+                Some((in_parts(system, &parts, whole.states_unique)?, parts))
+            });
+            let (last, parts) = tried.expect(system);
+            let again = check(system, &parts, u64::MAX).expect(system);
+            let whole = established(whole);
+            assert_eq!(established(last), whole);
+            assert_eq!(established(again), whole, "its end is known as well");
+        }
     }
 }

@@ -63,38 +63,6 @@ pub fn both(system: &dyn System, bounds: Bounds) {
     }
 }
 
-#[test]
-fn a_violation_is_the_same_in_both_forms() {
-    let usual = CheckOptions {
-        bug: Some("vote-not-persisted".to_owned()),
-        // Several threads may meet another violation first.
-        threads: 1,
-        ..CheckOptions::new(
-            Bounds::of(3)
-                .with(Limit::Elections, 2)
-                .with(Limit::Crashes, 1),
-        )
-    };
-    let raft = named("raft");
-    let found = |engine, interned| {
-        let options = CheckOptions {
-            engine,
-            interned,
-            ..usual.clone()
-        };
-        let report = explored(&*raft, &options);
-        let violated = report.violated().map(|each| {
-            assert_eq!(each.result, PropertyResult::Violated);
-            (each.name, each.path.len(), each.is_shortest)
-        });
-        violated.collect::<Vec<_>>()
-    };
-    let plain = found(Engine::Stateright, false);
-    assert!(!plain.is_empty());
-    assert_eq!(plain, found(Engine::Stateright, true));
-    assert_eq!(plain, found(Engine::Compact, true));
-}
-
 mod long_sweeps {
     use super::*;
 
@@ -138,5 +106,38 @@ mod core_sweeps {
                 .with(Limit::Duplicates, 1)
                 .with(Limit::InFlight, 4),
         );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_violation_is_the_same_in_both_forms() {
+        let usual = CheckOptions {
+            bug: Some("vote-not-persisted".to_owned()),
+            // Several threads may meet another violation first.
+            threads: 1,
+            ..CheckOptions::new(
+                Bounds::of(3)
+                    .with(Limit::Elections, 2)
+                    .with(Limit::Crashes, 1),
+            )
+        };
+        let raft = named("raft");
+        let found = |engine, interned| {
+            let options = CheckOptions {
+                engine,
+                interned,
+                ..usual.clone()
+            };
+            let report = explored(&*raft, &options);
+            let violated = report.violated().map(|each| {
+                assert_eq!(each.result, PropertyResult::Violated);
+                (each.name, each.path.len(), each.is_shortest)
+            });
+            violated.collect::<Vec<_>>()
+        };
+        let plain = found(Engine::Stateright, false);
+        assert!(!plain.is_empty());
+        assert_eq!(plain, found(Engine::Stateright, true));
+        assert_eq!(plain, found(Engine::Compact, true));
     }
 }

@@ -326,19 +326,6 @@ fn a_healed_core_that_gets_nothing_done_is_a_violation_with_its_path() {
     assert!(end.action.contains("no operation is answered"), "{end:?}");
 }
 
-/// A `drowsy` node is silent until its first restart.
-#[test]
-fn a_stuck_cluster_is_found_even_if_later_restarts_would_free_it() {
-    let finds_it = |seed: &u64| {
-        let report = simulated::<Echoes>(&only_seed(Some("drowsy"), *seed));
-        report.verdict == Verdict::Invalid && violated(&report).name == PROGRESS
-    };
-
-    // If only the last state of each seed were checked, fewer than 40 seeds would find it.
-    let found = (1..LONG_SEED).filter(finds_it).count();
-    assert!(found >= 50, "{found} seeds");
-}
-
 #[test]
 fn a_panic_while_a_state_is_described_is_a_violation_with_its_path() {
     let report = simulated::<Echoes>(&options(Some("nameless"), 100));
@@ -410,6 +397,24 @@ fn an_unknown_seeded_bug_is_refused() {
     let wrong = options(Some("nothing"), 1);
     let error = named("raft").simulate(&wrong, &mut |_| ControlFlow::Continue(()));
     assert!(error.expect_err("refused").is_usage());
+}
+
+mod core_sweeps {
+    use super::*;
+
+    /// A `drowsy` node is silent until its first restart.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_stuck_cluster_is_found_even_if_later_restarts_would_free_it() {
+        let finds_it = |seed: &u64| {
+            let report = simulated::<Echoes>(&only_seed(Some("drowsy"), *seed));
+            report.verdict == Verdict::Invalid && violated(&report).name == PROGRESS
+        };
+
+        // If only the last state of each seed were checked, fewer than 40 seeds would find it.
+        let found = (1..LONG_SEED).filter(finds_it).count();
+        assert!(found >= 50, "{found} seeds");
+    }
 }
 
 /// The slowest tests, which do not run by default.

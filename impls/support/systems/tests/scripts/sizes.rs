@@ -161,9 +161,14 @@ fn compacts_a_large_store_and_recovers_it<M: Scripted>(start: &str) {
     assert_eq!(view(&cluster).digest, before.digest);
 }
 
-#[test]
-fn each_log_compacts_a_large_store_and_recovers_it() {
-    compacts_a_large_store_and_recovers_it::<Raft>("cluster 1; timeout n1 election; settle");
-    compacts_a_large_store_and_recovers_it::<Paxos>("cluster 1; timeout n1 election; settle");
-    compacts_a_large_store_and_recovers_it::<Zab>("cluster 1; timeout n1 election; settle");
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn each_log_compacts_a_large_store_and_recovers_it() {
+        compacts_a_large_store_and_recovers_it::<Raft>("cluster 1; timeout n1 election; settle");
+        compacts_a_large_store_and_recovers_it::<Paxos>("cluster 1; timeout n1 election; settle");
+        compacts_a_large_store_and_recovers_it::<Zab>("cluster 1; timeout n1 election; settle");
+    }
 }

@@ -77,7 +77,7 @@ fn compare_cases(seed: u64, cases: u32, states_max: usize) -> BTreeMap<Agreement
 
 #[test]
 fn random_protocols_agree_with_the_plain_model() {
-    compare_cases(1, 150, 200);
+    compare_cases(1, 60, 200);
 }
 
 mod core_sweeps {

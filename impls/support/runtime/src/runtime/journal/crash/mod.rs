@@ -95,16 +95,6 @@ fn assert_every_failure_recovers(script: &[Step]) {
     assert!(explored.crashes > 20, "{explored:?}");
 }
 
-#[test]
-fn each_operation_fails_in_turn() {
-    assert_every_failure_recovers(&[
-        Step::Commit(vec![push([1, 2])]),
-        Step::CheckpointAround(vec![push([3])]),
-        Step::Restart,
-        Step::Commit(vec![push([4])]),
-    ]);
-}
-
 /// Returns the description of the crash that exposes a seeded bug of the journal.
 fn refutation(mutant: Mutant) -> String {
     let script = [
@@ -127,13 +117,6 @@ fn a_folder_that_is_not_synced_is_noticed() {
 }
 
 #[test]
-fn a_sync_that_is_tried_again_is_noticed() {
-    let why = refutation(Mutant::SyncRetried);
-    assert!(why.contains("fails by Eio: after a power loss"), "{why}");
-    assert!(why.contains("none of the prefixes"), "{why}");
-}
-
-#[test]
 fn a_torn_tail_that_is_kept_is_noticed() {
     let why = refutation(Mutant::TornTailKept);
     // The next start cannot read the journal.
@@ -144,6 +127,29 @@ fn a_torn_tail_that_is_kept_is_noticed() {
 fn an_incarnation_that_is_not_raised_is_noticed() {
     let why = refutation(Mutant::IncarnationNotRaised);
     assert!(why.contains("has spoken"), "{why}");
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn each_operation_fails_in_turn() {
+        assert_every_failure_recovers(&[
+            Step::Commit(vec![push([1, 2])]),
+            Step::CheckpointAround(vec![push([3])]),
+            Step::Restart,
+            Step::Commit(vec![push([4])]),
+        ]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_sync_that_is_tried_again_is_noticed() {
+        let why = refutation(Mutant::SyncRetried);
+        assert!(why.contains("fails by Eio: after a power loss"), "{why}");
+        assert!(why.contains("none of the prefixes"), "{why}");
+    }
 }
 
 mod sweeps {
