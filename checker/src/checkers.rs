@@ -94,8 +94,8 @@ pub enum Checker {
     Converging(crdt::CrdtKind),
     /// [Transaction isolation](transactions): the history has no anomaly that this level forbids.
     Level(Level),
-    /// [Jepsen's bank](bank): every read of all accounts has the initial total, and reads and
-    /// transfers are strictly serializable.
+    /// [Jepsen's bank](crate::transactions::bank): every read of all accounts has the initial total,
+    /// and reads and transfers are strictly serializable.
     Bank {
         /// True if an account may be overdrawn.
         overdrafts: bool,

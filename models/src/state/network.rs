@@ -13,6 +13,9 @@
 //!
 //! The model never duplicates a message on reliable or ordered links.
 //!
+//! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
+//! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
+//!
 //! Actions refer to a message by its *slot*: its index in the bag, or the index of the lane that it
 //! heads. The network holds *handles* (`Shared`), which are cheap pointers to messages. A handle is
 //! *interned* if it points into a table that has each distinct message once, with its hash.

@@ -102,7 +102,7 @@ pub fn write(folder: &Path, name: &str, driver: Language) -> io::Result<Vec<&'st
     write_named(folder, name, &[&files[..], &driver.files].concat())
 }
 
-/// Like [`write`], for a system with its own operations and a model of them.
+/// Like [`write()`], for a system with its own operations and a model of them.
 pub fn write_with_model(
     folder: &Path,
     name: &str,
@@ -123,7 +123,7 @@ pub fn write_with_model(
     )
 }
 
-/// Like [`write`], but writes a copy of a built-in system.
+/// Like [`write()`], but writes a copy of a built-in system.
 pub fn write_copy(folder: &Path, name: &str, original: &str) -> io::Result<Vec<&'static str>> {
     let found = shipped::MANIFESTS
         .iter()

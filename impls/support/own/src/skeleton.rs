@@ -18,7 +18,7 @@ pub fn write(folder: &Path, name: &str, library: &Path) -> io::Result<Vec<String
     write_with(folder, name, &[("path", &library)])
 }
 
-/// Writes a new crate like [`write`]. `library` holds the fields that tell cargo where to find the
+/// Writes a new crate like [`write()`]. `library` holds the fields that tell cargo where to find the
 /// crate `tribunal`, such as `git` and `rev`.
 pub fn write_with(folder: &Path, name: &str, library: &[(&str, &str)]) -> io::Result<Vec<String>> {
     write_crate(folder, name, library, PROTOCOL)

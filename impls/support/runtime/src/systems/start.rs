@@ -27,7 +27,7 @@ enum Entry {
 
 impl BuiltIn {
     /// Runs a node in this process until it is stopped, and returns the exit code. See
-    /// [`runtime::serve`](crate::runtime::serve).
+    /// [`runtime::serve`].
     pub fn serve(&self, options: Options, exit_with_parent: bool) -> Result<u8, ConfigError> {
         self.serve_as(Entry::WithPeers, options, exit_with_parent)
     }

@@ -1,8 +1,8 @@
 //! Nodes and clients that speak Maelstrom's protocol.
 //!
 //! A node is any program that reads messages as lines of JSON from its standard input, and writes
-//! others to its standard output. [`node`] connects it with its peers and with the driver. In the
-//! driver, [`hub`] passes messages to the [`client`]s, and to the [`services`] that every node can ask.
+//! others to its standard output. `node` connects it with its peers and with the driver. In the
+//! driver, `hub` passes messages to the `client`s, and to the `services` that every node can ask.
 //!
 //! Source: github.com/jepsen-io/maelstrom, doc/protocol.md, doc/workloads.md and doc/services.md.
 
