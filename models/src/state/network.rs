@@ -13,9 +13,6 @@
 //!
 //! The model never duplicates a message on reliable or ordered links.
 //!
-//! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
-//! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
-//!
 //! Actions refer to a message by its *slot*: its index in the bag, or the index of the lane that it
 //! heads. The network holds *handles* (`Shared`), which are cheap pointers to messages. A handle is
 //! *interned* if it points into a table that has each distinct message once, with its hash.
@@ -38,6 +35,9 @@
 //! A broken lane still delivers its messages, and loses the rest when it goes down. So any suffix
 //! of the sent messages may be lost. A node sends from the time it learns that a session is up
 //! until it learns that it is over. Messages that it sends after the break are lost.
+//!
+//! [`Channel::Unordered`]: tribunal_machine::Channel::Unordered
+//! [`Channel::Fifo`]: tribunal_machine::Channel::Fifo
 
 use std::cmp::Ordering;
 use std::fmt;

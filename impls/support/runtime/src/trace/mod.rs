@@ -4,8 +4,8 @@
 //! A state machine is a function of its inputs, so the check needs no search. It steps the state
 //! machine with the recorded inputs. The real node must have performed the same outputs, in the
 //! same order, and each only after the writes that it waits for were durable. [`line`](mod@line)
-//! defines the format, [`recorder`] writes it, [`replay`] checks one node, and [`mod@judge`] all nodes
-//! of a run.
+//! defines the format, [`recorder`] writes it, [`replay`] checks one node, and
+//! [`judge`](mod@judge) all nodes of a run.
 //!
 //! A trace does not contain the actions of transport threads after an output has left, or those of
 //! a disk after a sync. Messages are identified by content, so a repeated delivery is visible only
