@@ -17,11 +17,11 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::FaultKind;
 use tribunal_terminal::exit::usage;
-use tribunal_terminal::output::{self, shell_path};
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::output_file::{self, FileKind};
 
 use super::files;
 use super::moments::{Moment, MomentLead};
@@ -168,7 +168,7 @@ impl MomentMemory {
 
     pub fn write(&self, file: &Path) -> anyhow::Result<()> {
         let text = serde_json::to_string(self)?;
-        output::write_atomic(file, &text).with_context(|| format!("write {}", file.display()))
+        output_file::write(file, FileKind::Moments, &text)
     }
 
     pub fn moments(&self) -> &[MomentRecord] {

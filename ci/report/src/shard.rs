@@ -16,7 +16,8 @@ use anyhow::Context;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tribunal_terminal::exit::{Conclusion, usage};
-use tribunal_terminal::output::{self, shell_path};
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::units::unix_ms;
 
 use super::files::CAMPAIGN;
@@ -160,7 +161,7 @@ impl<S: Serialize> ShardResult<S> {
         let file = self.file_in(folder);
         let text = serde_json::to_string(self)?;
         fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-        output::write_durable(&file, &text).with_context(|| format!("write {}", file.display()))
+        output_file::write(&file, FileKind::Part, &text)
     }
 }
 

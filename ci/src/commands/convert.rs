@@ -1,16 +1,16 @@
 //! `tribunal convert`: converts a history to another format.
 
 use std::collections::BTreeSet;
-use std::fs::OpenOptions;
 use std::io::{self, BufWriter, ErrorKind};
 use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::Context as _;
 use serde::Serialize;
-use tribunal_histories::{Event, History, Kind, Nil, Value, WriteFormat};
-use tribunal_terminal::exit::{Conclusion, usage, write_error};
+use tribunal_histories::{Event, Kind, Nil, Value, WriteFormat};
+use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 use tribunal_terminal::units::one_of;
 
@@ -33,7 +33,7 @@ pub struct ConvertArgs {
     pub from: Option<tribunal_histories::Format>,
     #[command(flatten)]
     pub meanings: input::MeaningArgs,
-    /// The new file, which must not exist yet [default: stdout]
+    /// The new file, which must be missing or empty [default: stdout]
     #[arg(long, short, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
@@ -119,7 +119,7 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
         }
         return Ok(Conclusion::Valid);
     };
-    write(&history, args.to, &out)?;
+    output_file::write_with(&out, FileKind::Data, |file| history.write_as(args.to, file))?;
     let (events, workload) = (history.events.len(), history.header.workload);
     let shown = format!(
         "wrote {events} events of the workload `{workload}` to {} (read as {from})",
@@ -133,20 +133,4 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
         out,
     };
     output::print_done("convert", begun, converted, format, || shown)
-}
-
-/// Writes the history to a new file. Refuses to overwrite one.
-fn write(history: &History, to: WriteFormat, out: &PathBuf) -> anyhow::Result<()> {
-    let file = OpenOptions::new().write(true).create_new(true).open(out);
-    let file = file.map_err(|error| {
-        let out = out.display();
-        usage(match error.kind() {
-            ErrorKind::AlreadyExists => {
-                format!("{out} already exists; delete it first, or choose another file with --out")
-            }
-            _ => format!("cannot write {out}: {error}"),
-        })
-    })?;
-    let written = history.write_as(to, BufWriter::new(file));
-    written.map_err(|error| write_error(out, &error))
 }

@@ -26,6 +26,7 @@ use tribunal_runtime::client::{Connection, ObjectClient};
 use tribunal_systems::files::tree::{Tree, TreeCall, TreeReturn};
 use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, OutputFormat};
+use tribunal_terminal::output_file::{self, FileKind};
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// The size limit of a file, because a read returns the whole file at once.
@@ -58,7 +59,7 @@ enum FilesCommand {
     Get {
         /// Its path in the file system
         remote: String,
-        /// The local file to write; `-` for standard output
+        /// The local file, which must be missing or empty; `-` for standard output
         local: PathBuf,
     },
     /// List a folder
@@ -189,9 +190,8 @@ impl FilesClient {
                 if local == Path::new("-") {
                     stdout().write_all(&bytes).context("write to stdout")?;
                 } else {
-                    let (file, written) = (local.display(), fs::write(&local, &bytes));
-                    written.map_err(|error| usage(format!("cannot write {file}: {error}")))?;
-                    text_output = format!("{file}: {} bytes", bytes.len());
+                    output_file::write_with(&local, FileKind::Data, |file| file.write_all(&bytes))?;
+                    text_output = format!("{}: {} bytes", local.display(), bytes.len());
                 }
             }
             FilesCommand::List { folder } => {

@@ -37,6 +37,7 @@ use tribunal_report::shard::{self, ShardFile, ShardResult};
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
 use tribunal_terminal::exit::{Conclusion, write_error};
 use tribunal_terminal::output::{self, CliOutput, OutputFormat, joined};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, format_utc, plural, with_commas};
 
@@ -442,10 +443,8 @@ impl MergeReport {
 
         let seconds = self.splits.iter().map(|split| split.seconds).sum();
         let junit = junit::to_xml(&self.test_cases(), Duration::from_secs_f64(seconds));
-        for (file, text) in [(&self.page, page), (&self.junit, junit)] {
-            output::write_atomic(file, &text).map_err(|error| write_error(file, &error))?;
-        }
-        Ok(())
+        output_file::write(&self.page, FileKind::Report, &page)?;
+        output_file::write(&self.junit, FileKind::JUnit, &junit)
     }
 
     /// In GitHub Actions, appends the text of the report to the summary of the job.

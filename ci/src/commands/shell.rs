@@ -1,10 +1,9 @@
 //! `tribunal completions` and `tribunal man`.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Command};
 use clap_complete::Shell;
@@ -12,8 +11,9 @@ use clap_mangen::Man;
 use serde_json::json;
 use tribunal_adapter::shipped;
 use tribunal_checker::checkers::Checker;
-use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::exit::{Conclusion, write_error};
 use tribunal_terminal::output::{self, OutputFormat};
+use tribunal_terminal::output_file::{self, FileKind};
 
 const NAME: &str = "tribunal";
 
@@ -124,11 +124,25 @@ pub fn man(args: &ManArgs, all: Command, format: OutputFormat) -> anyhow::Result
         Man::new(all).render(&mut text)?;
         return print_text("man", format, text);
     };
-    std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(all, folder))
-        .with_context(|| format!("cannot write manual pages to {}", folder.display()))?;
+    std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
+    // Building gives each subcommand its full name, such as `tribunal-adapter-new`.
+    let mut all = all.disable_help_subcommand(true);
+    all.build();
+    write_manual_pages(&all, folder)?;
+
     let text = format!("pages: {}\n", folder.display());
     print_text("man", format, text.into_bytes())
+}
+
+/// Writes the manual pages of a command and of all its visible subcommands.
+fn write_manual_pages(command: &Command, folder: &Path) -> anyhow::Result<()> {
+    for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        write_manual_pages(subcommand, folder)?;
+    }
+
+    let page = Man::new(command.clone());
+    let file = folder.join(page.get_filename());
+    output_file::write_with(&file, FileKind::ManualPage, |file| page.render(file))
 }
 
 fn print_text(

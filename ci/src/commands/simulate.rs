@@ -25,9 +25,10 @@ use tribunal_search::report::Verdict;
 use tribunal_search::simulate::{ExtraOptions, Fault, Progress, Report};
 use tribunal_search::system::Violation;
 use tribunal_search::{Seeds, SimulateOptions};
-use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, OutputFormat, shell_flag};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::{Time, in_range, with_commas};
@@ -125,6 +126,9 @@ fn simulate(
     // The settings from `--set`. Each seed chooses the others.
     let fixed = check_settings(system.as_ref(), &args.set)?;
     path_page::check_target(args.html.as_deref())?;
+    if let Some(file) = &args.events {
+        output_file::check(file, FileKind::Events)?;
+    }
     let Seeds { first, last } = args.chosen_seeds();
     if args.events.is_some() && first != last {
         refuse!("--events writes a single seed: pass it too, as in --seed 7");
@@ -139,8 +143,7 @@ fn simulate(
         // Run the seed again, and this time record its events.
         let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
-        let written = output::write_atomic(file, &text.collect::<String>());
-        written.map_err(|error| write_error(file, &error))?;
+        output_file::write(file, FileKind::Events, &text.collect::<String>())?;
     }
 
     let repeat = args.command_for(&report);

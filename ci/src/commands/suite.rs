@@ -30,7 +30,6 @@ mod shrink;
 mod variants;
 
 use std::collections::VecDeque;
-use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,9 +43,10 @@ use tribunal_plan::folder::create_error;
 use tribunal_report::junit;
 use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::Summary;
-use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, CliOutput, OutputFormat};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::units::{Time, in_range, parse_shard};
 
 use self::baseline::Baseline;
@@ -200,12 +200,16 @@ pub fn run(
 
 /// Fails if an output file cannot be written, so that the user learns of it before any entry runs.
 fn check_outputs_are_writable(entries: &[SuiteEntry], args: &SuiteArgs) -> anyhow::Result<()> {
-    let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
-    let baselines = baselines.filter(|_| args.save_baseline);
-    let has_page = entries.iter().any(|entry| entry.every_seed);
-    let page = has_page.then(|| page_path(args));
-    for path in baselines.chain(args.junit.clone()).chain(page) {
-        output::can_write(&path).map_err(|error| write_error(&path, &error))?;
+    if args.save_baseline {
+        for suite in &args.files {
+            output_file::check(&baseline::path_for(suite), FileKind::Baseline)?;
+        }
+    }
+    if let Some(junit) = &args.junit {
+        output_file::check(junit, FileKind::JUnit)?;
+    }
+    if entries.iter().any(|entry| entry.every_seed) {
+        output_file::check(&page_path(args), FileKind::Report)?;
     }
     Ok(())
 }
@@ -227,7 +231,7 @@ fn write_page(items: &[EntryResult], args: &SuiteArgs) -> anyhow::Result<Option<
     let Some(text) = bug_table::page(items, &suite) else {
         return Ok(None);
     };
-    output::write_atomic(&path, &text).map_err(|error| write_error(&path, &error))?;
+    output_file::write(&path, FileKind::Report, &text)?;
     Ok(Some(path))
 }
 
@@ -241,7 +245,7 @@ fn save(
 ) -> anyhow::Result<()> {
     let junit = args.junit.as_ref().map_or(Ok(()), |path| {
         let cases: Vec<_> = items.iter().map(EntryResult::test_case).collect();
-        fs::write(path, junit::to_xml(&cases, time)).map_err(|error| write_error(path, &error))
+        output_file::write(path, FileKind::JUnit, &junit::to_xml(&cases, time))
     });
     let baseline = match args.save_baseline {
         true => Baseline::new(items).write(&args.files, validate),

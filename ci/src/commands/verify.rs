@@ -82,6 +82,7 @@ use std::time::Instant;
 use tribunal_checker::interrupt;
 use tribunal_histories::{Choice, Format};
 use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::{oom, output};
 
 pub use self::args::VerifyArgs;
@@ -112,8 +113,11 @@ pub fn run(
     refuse_needless_meanings(&files, &reading)?;
     let groups = groups::group(files, args.are_files_together(), &reading);
     let histories = Vec::from_iter(groups.iter().flat_map(|it| &it.histories));
-    if reading.certificate.is_some() && histories.len() > 1 {
-        refuse!("--certificate takes a single history");
+    if let Some(certificate) = &reading.certificate {
+        output_file::check(certificate, FileKind::Certificate)?;
+        if histories.len() > 1 {
+            refuse!("--certificate takes a single history");
+        }
     }
     let names = Vec::from_iter(histories.iter().map(|files| files[0].clone()));
     let pages = args.html.as_deref().map(|it| pages::targets(it, &names));

@@ -81,13 +81,6 @@ pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
     usage(format!("cannot write {}: {error}", path.display()))
 }
 
-pub fn page_error(path: &Path, why: &dyn fmt::Display) -> anyhow::Error {
-    usage(format!(
-        "cannot write the HTML report {}: {why}",
-        path.display()
-    ))
-}
-
 /// Prints an error to stderr, and returns the exit code.
 pub fn report_error(error: &anyhow::Error) -> u8 {
     let (label, code) = match is_usage(error) {

@@ -5,6 +5,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`output`] | text and JSON on stdout |
+//! | [`output_file`] | the files that commands write |
 //! | [`exit`] | exit codes and error messages |
 //! | [`missing_path`] | the suggestion for a misspelt path |
 //! | [`progress`], [`log`] | progress lines and log messages on stderr |
@@ -48,6 +49,7 @@ pub mod log;
 pub mod missing_path;
 pub mod oom;
 pub mod output;
+pub mod output_file;
 pub mod program;
 pub mod progress;
 pub mod sparkline;

@@ -1,16 +1,14 @@
 //! Output to stdout: text for the terminal, or exactly one JSON object.
 //!
 //! Text from outside must never act on the terminal. Every message and report passes through this
-//! module, which escapes control characters. Raw output to files is not escaped.
+//! module, which escapes control characters.
 
 mod pretty;
 mod screen;
 
 use anyhow::Context as _;
 use std::fmt;
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -193,42 +191,5 @@ fn write_line(text: &str) -> anyhow::Result<()> {
             Err(error).context("write to stdout")
         }
         _ => Ok(()),
-    }
-}
-
-/// Writes a file atomically: if the disk is full, the old content stays.
-pub fn write_atomic(path: &Path, text: &str) -> io::Result<()> {
-    replace_file(path, text, |_| Ok(()))
-}
-
-/// Writes a file atomically and syncs it, so that it is whole even after the host has lost power.
-pub fn write_durable(path: &Path, text: &str) -> io::Result<()> {
-    replace_file(path, text, fs::File::sync_all)
-}
-
-fn replace_file(path: &Path, text: &str, sync: fn(&fs::File) -> io::Result<()>) -> io::Result<()> {
-    // Resolve symbolic links, so that the rename keeps them. A target that is not a regular file,
-    // such as a pipe, is written directly.
-    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    if target.exists() && !target.is_file() {
-        return fs::write(target, text);
-    }
-    let mut part = target.clone().into_os_string();
-    part.push(".part");
-    let written = fs::File::create(&part).and_then(|mut file| {
-        io::Write::write_all(&mut file, text.as_bytes())?;
-        sync(&file)
-    });
-    let written = written.and_then(|()| fs::rename(&part, &target));
-    written.inspect_err(|_| drop(fs::remove_file(&part)))
-}
-
-/// Checks that a file can be written, before a long command. Changes nothing.
-pub fn can_write(path: &Path) -> io::Result<()> {
-    let is_new = path.symlink_metadata().is_err();
-    OpenOptions::new().append(true).create(true).open(path)?;
-    match is_new {
-        true => fs::remove_file(path),
-        false => Ok(()),
     }
 }

@@ -32,12 +32,18 @@ const SIZES: [(&str, u64); 9] = [
 /// The smallest size that may be written without a unit.
 const BARE_BYTES_MIN: u64 = 1_000_000;
 
+/// The most parts of one command. `merge` names each missing part, so their number needs a limit.
+const PARTS_MAX: usize = 10_000;
+
 /// Parses the part of the work that one of several hosts does, such as `1/4`.
 pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
     let parts = text.split_once('/');
     let parts = parts.and_then(|(part, of)| Some((part.parse().ok()?, of.parse().ok()?)));
-    let part = parts.filter(|(part, of)| (1..=*of).contains(part));
-    part.ok_or_else(|| format!("expected a part such as 1/4, not `{text}`"))
+    match parts {
+        Some((_, of)) if of > PARTS_MAX => Err(format!("expected at most {PARTS_MAX} parts")),
+        Some((part, of)) if (1..=of).contains(&part) => Ok((part, of)),
+        _ => Err(format!("expected a part such as 1/4, not `{text}`")),
+    }
 }
 
 /// Shows a time in a unit that fits its size, such as `5.0 ms`, `1.2 s` or `2 m 05 s`.

@@ -29,7 +29,8 @@ use tribunal_report::saved::or_default;
 use tribunal_scripts::Script;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::missing_path;
-use tribunal_terminal::output::{pretty, shell_path, write_atomic};
+use tribunal_terminal::output::{pretty, shell_path};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 use tribunal_workload::Judge;
 
@@ -242,15 +243,9 @@ pub fn out_for(out: Option<PathBuf>, run: &Path) -> PathBuf {
     })
 }
 
+/// Writes a file in the folder of a run.
 pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = write_atomic(path, text);
-    let path = path.display();
-    written.map_err(|error| match error.kind() {
-        ErrorKind::StorageFull => usage(format!(
-            "cannot write {path}: {error}; free some space, or choose another folder with --out"
-        )),
-        _ => anyhow::Error::new(error).context(format!("write {path}")),
-    })
+    output_file::write(path, FileKind::InOwnFolder, text)
 }
 
 pub fn create_error(out: &Path, error: &io::Error) -> anyhow::Error {
@@ -338,15 +333,36 @@ fn run_number(name: &str, system: &str) -> Option<u64> {
     number.parse().ok().filter(|_| is_run)
 }
 
-/// Links `latest` to a run, in one atomic step. Errors are ignored: a file system without symbolic
-/// links can still hold runs.
+/// Returns whether a path is a link like those that [`point_latest`] makes: to a neighbour with a
+/// name such as `raft-0007-seed42`. That run may have been removed.
+fn is_link_to_run(path: &Path) -> bool {
+    let Ok(target) = fs::read_link(path) else {
+        return false;
+    };
+    let name = target.to_string_lossy();
+    let mut parts = name.rsplitn(3, '-');
+    let (Some(suffix), Some(number)) = (parts.next(), parts.next()) else {
+        return false;
+    };
+
+    let has_suffix = suffix.starts_with(SEED) || [BY_PATH, BY_CRASHES].contains(&suffix);
+    has_suffix && number.parse::<u64>().is_ok() && target.components().count() == 1
+}
+
+/// Links `latest` to a run, in one atomic step, unless the user has a file of that name. Errors are
+/// ignored: a file system without symbolic links can still hold runs.
 pub fn point_latest(out: &Path, run: &Path) {
+    let latest = out.join(LATEST);
+    if latest.symlink_metadata().is_ok() && !is_link_to_run(&latest) {
+        return;
+    }
+
     let name = run.file_name().unwrap_or_default();
     let fresh = out.join(format!(".{LATEST}-{}", std::process::id()));
     // An interrupted run may have left a link with this name.
     let _ = fs::remove_file(&fresh);
     let made = symlink(name, &fresh);
-    if let Err(error) = made.and_then(|()| fs::rename(&fresh, out.join(LATEST))) {
+    if let Err(error) = made.and_then(|()| fs::rename(&fresh, latest)) {
         let _ = fs::remove_file(&fresh);
         tracing::warn!(%error, "cannot point `{LATEST}` to {}", run.display());
     }
@@ -357,7 +373,7 @@ pub fn remove(out: &Path, run: &Path) {
     let _ = fs::remove_dir_all(run);
     let latest = out.join(LATEST);
     // `exists` follows the link, so it is false for a link to the removed run.
-    if !latest.exists() {
+    if is_link_to_run(&latest) && !latest.exists() {
         let _ = fs::remove_file(latest);
     }
 }
@@ -425,6 +441,25 @@ mod tests {
         assert!(two.shown().ends_with("raft-0002-seed6"));
         let latest = fs::read_link(out.path().join("latest")).unwrap();
         assert_eq!(latest, Path::new("raft-0002-seed6"));
+    }
+
+    #[test]
+    fn the_users_own_latest_is_neither_replaced_nor_removed() {
+        let out = tempfile::tempdir().unwrap();
+        let latest = out.path().join(LATEST);
+        let run_once = || {
+            let run = RunFolder::create(out.path(), &planned("raft", 5)).unwrap();
+            remove(out.path(), run.shown());
+        };
+
+        fs::write(&latest, "mine").unwrap();
+        run_once();
+        assert_eq!(fs::read_to_string(&latest).unwrap(), "mine");
+
+        fs::remove_file(&latest).unwrap();
+        symlink("mydb-1-2", &latest).unwrap();
+        run_once();
+        assert_eq!(fs::read_link(&latest).unwrap(), Path::new("mydb-1-2"));
     }
 
     #[test]

@@ -18,18 +18,17 @@ mod faults;
 mod labels;
 mod subject;
 
-use std::io;
 use std::path::Path;
 
 pub use data::{HistoryPage, NextCommand, PageFact, PageInfo};
 use tribunal_plan::Plan;
-use tribunal_terminal::output;
 use tribunal_terminal::output::{joined, shell_path};
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 
 pub use self::faults::plain_text;
 use super::html::{
-    FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, check_marker, escape, fill_template, frame, script_json,
+    FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, escape, fill_template, frame, script_json,
 };
 
 /// The first lines of a history page. Only files that begin like this are overwritten.
@@ -132,14 +131,8 @@ pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
 }
 
 /// Writes the page. Overwrites only an earlier history page.
-pub fn write(path: &Path, page: &HistoryPage) -> io::Result<()> {
-    check_target(path)?;
-    output::write_atomic(path, &render(page))
-}
-
-/// Fails if the file exists and is not a history page.
-pub fn check_target(path: &Path) -> io::Result<()> {
-    check_marker(path, MARKER)
+pub fn write(path: &Path, page: &HistoryPage) -> anyhow::Result<()> {
+    output_file::write(path, FileKind::HistoryPage, &render(page))
 }
 
 #[cfg(test)]

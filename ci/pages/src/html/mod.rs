@@ -10,10 +10,6 @@
 //! becomes markup: the data is a block of JSON without any `<`, and the scripts create text nodes
 //! from it.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::Path;
-
 pub const FRAMED: &str = include_str!("framed.js");
 
 pub const FOREIGN_TEXT: &str = include_str!("theirs.js");
@@ -42,25 +38,6 @@ pub fn frame(policy: &str, title: &str, style: &str, body: &str, script: &str) -
         ("script", script),
     ];
     fill_template(FRAME, &parts)
-}
-
-/// Fails if the file cannot be read, or exists and does not begin with `begins_with`. This keeps a
-/// page from overwriting a file of the user's.
-pub fn check_marker(path: &Path, begins_with: &str) -> io::Result<()> {
-    let file = match File::open(path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(error),
-    };
-    let mut begins = Vec::new();
-    file.take(begins_with.len() as u64)
-        .read_to_end(&mut begins)?;
-    // An empty file may be overwritten too, because `mktemp` creates such files.
-    if begins.is_empty() || begins == begins_with.as_bytes() {
-        return Ok(());
-    }
-    let why = "the file exists and was not written by tribunal";
-    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
 }
 
 /// Replaces each `{{name}}` in the frame. Inserted text is not searched for names.

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tribunal_report::files::PATH;
 use tribunal_report::saved_path::{SavedPaths, SavedProperty};
-use tribunal_terminal::exit::{page_error, usage};
-use tribunal_terminal::output::{self, shell_path};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 
 use super::html;
@@ -53,8 +54,7 @@ pub fn read(path: &Path) -> anyhow::Result<(SavedPaths, Json)> {
 /// Checks that the page can be written, before a search that takes minutes.
 pub fn check_target(path: Option<&Path>) -> anyhow::Result<()> {
     let Some(path) = path else { return Ok(()) };
-    let checked = html::check_marker(path, MARKER).and_then(|()| output::can_write(path));
-    checked.map_err(|error| page_error(path, &error))
+    output_file::check(path, FileKind::PathPage)
 }
 
 /// Writes the page if one was requested, and prints its path.
@@ -84,8 +84,7 @@ pub fn write(path: &Path, answer: &Json) -> anyhow::Result<()> {
     let heading = heading.unwrap_or("the counterexample");
     let text = render(&format!("{}: {heading}", saved.system), answer);
 
-    let written = output::write_atomic(path, &format!("{MARKER}{text}"));
-    written.map_err(|error| page_error(path, &error))
+    output_file::write(path, FileKind::PathPage, &format!("{MARKER}{text}"))
 }
 
 fn render(title: &str, data: &Json) -> String {

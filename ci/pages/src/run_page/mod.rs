@@ -25,7 +25,6 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use tribunal_histories::History;
@@ -35,6 +34,7 @@ use tribunal_report::hosts::Hosts;
 use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output;
+use tribunal_terminal::output_file::{self, FileKind};
 
 use self::data::PlotData;
 use self::logs::RunLogs;
@@ -124,8 +124,7 @@ impl RunPage {
 
     /// Writes the report of the run in the folder `run` to the file `page`.
     pub fn write(&self, run: &Path, page: &Path) -> anyhow::Result<()> {
-        let text = self.render(run);
-        output::write_atomic(page, &text).with_context(|| format!("write {}", page.display()))
+        output_file::write(page, FileKind::Report, &self.render(run))
     }
 
     /// Returns the report, with each node's host next to its name in Tribunal's own sentences.

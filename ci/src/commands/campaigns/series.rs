@@ -11,7 +11,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 use tribunal_campaign::run::FaultSource;
@@ -23,7 +22,8 @@ use tribunal_report::files::{CAMPAIGN, SCHEDULE, VERDICT};
 use tribunal_report::run::RunReport;
 use tribunal_report::summary::{self, Summary};
 use tribunal_terminal::interrupt::Interrupt;
-use tribunal_terminal::output::{self, CliOutput};
+use tribunal_terminal::output::CliOutput;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::units::HumanTime;
 
 pub use self::soak::soak;
@@ -206,21 +206,21 @@ impl RunSeries {
         format!("; the others need about {time} and {size} MB{room}")
     }
 
+    /// Fails if the summary could not be saved.
+    fn check_files(&self) -> anyhow::Result<()> {
+        output_file::check(&self.summary, FileKind::Summary)?;
+        output_file::check(&self.page, FileKind::Report)
+    }
+
     fn save(&self) -> anyhow::Result<()> {
         let folder = self.page.parent().unwrap_or(Path::new(""));
         let top = PageTop {
             heading: self.what.heading(),
             ..PageTop::default()
         };
-        let files = [
-            (&self.summary, self.what.full_text()),
-            (&self.page, summary_page::render(&self.what, &top, folder)),
-        ];
-        for (file, text) in files {
-            let writing = || format!("write {}", file.display());
-            output::write_atomic(file, &text).with_context(writing)?;
-        }
-        Ok(())
+        let page = summary_page::render(&self.what, &top, folder);
+        output_file::write(&self.summary, FileKind::Summary, &self.what.full_text())?;
+        output_file::write(&self.page, FileKind::Report, &page)
     }
 
     pub fn show(&self) -> String {

@@ -100,7 +100,7 @@ fn add_history_page(
     let target = folder.shown().join(PAGE);
     match history_page::write(&target, &page) {
         Ok(()) => check.page = Some(target),
-        Err(error) => tracing::warn!(%error, "cannot write {}", target.display()),
+        Err(error) => tracing::warn!("{error}"),
     }
 }
 

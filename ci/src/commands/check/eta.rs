@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tribunal_catalog::registered;
-use tribunal_terminal::output::write_atomic;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 
 /// The cache is written only once the searches have taken this long.
@@ -99,7 +99,8 @@ impl EtaCache {
         let text = serde_json::to_string(&self.cached).unwrap_or_default();
         let folder = path.parent().unwrap_or(Path::new("."));
         // Losing the cache only means that there is no forecast.
-        let _ = fs::create_dir_all(folder).and_then(|()| write_atomic(path, &text));
+        let _ = fs::create_dir_all(folder);
+        let _ = output_file::write(path, FileKind::InOwnFolder, &text);
     }
 }
 

@@ -17,7 +17,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tribunal_report::saved::SavedReport;
 use tribunal_report::shard::select_shard;
-use tribunal_terminal::exit::{Conclusion, usage, write_error};
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output_file::{self, FileKind};
 
 use super::file::{SuiteEntry, Validator};
 use super::runner::EntryResult;
@@ -58,9 +59,12 @@ pub struct EntryFigures {
     availability: Option<f64>,
 }
 
-/// The figures of each entry, by its name.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Baseline(BTreeMap<String, EntryFigures>);
+/// The content of a baseline's file: the figures of each entry of one suite, by its name.
+type SuiteFigures = BTreeMap<String, EntryFigures>;
+
+/// The figures of each suite, by its path. Two suites may have entries of the same name.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Baseline(BTreeMap<PathBuf, SuiteFigures>);
 
 impl EntryFigures {
     /// Extracts the figures from a command's report. For a violation, only the time is meaningful:
@@ -127,9 +131,12 @@ impl Baseline {
         // An entry's conclusion is valid if its verdict was the expected one, even if that is
         // invalid.
         let has_passed = |item: &&EntryResult| item.conclusion() == Conclusion::Valid;
-        let passed = items.iter().filter(has_passed);
-        let all = passed.map(|item| (item.name.clone(), item.figures));
-        Baseline(all.collect())
+        let mut all = Baseline::default();
+        for item in items.iter().filter(has_passed) {
+            let figures = all.0.entry(item.suite.clone()).or_default();
+            figures.insert(item.name.clone(), item.figures);
+        }
+        all
     }
 
     /// Reads the baselines of these suites. A missing file is an error only if `is_required` is set.
@@ -145,11 +152,11 @@ impl Baseline {
                     refuse!("{path}: {error}; create it with --save-baseline");
                 }
             };
-            let read: Baseline = serde_json::from_str(&text).map_err(|error| {
+            let read: SuiteFigures = serde_json::from_str(&text).map_err(|error| {
                 let (line, column) = (error.line(), error.column());
                 usage(format!("{}:{line}:{column}: {error}", path.display()))
             })?;
-            all.0.extend(read.0);
+            all.0.insert(suite.clone(), read);
         }
         Ok(all)
     }
@@ -158,20 +165,25 @@ impl Baseline {
     /// those that a suite does not have are dropped from its baseline.
     pub fn write(&self, suites: &[PathBuf], validate: Validator) -> anyhow::Result<()> {
         for suite in suites {
-            let mut all = Baseline::read(std::slice::from_ref(suite), false)?;
+            let mut saved = Baseline::read(std::slice::from_ref(suite), false)?;
+            let mut all = saved.0.remove(suite).unwrap_or_default();
             let entries = super::file::read(suite, validate)?;
             let is_in_suite = |name: &String| entries.iter().any(|entry| entry.name == *name);
-            all.0.extend(self.0.clone());
-            all.0.retain(|name, _| is_in_suite(name));
-            let path = path_for(suite);
+            all.extend(self.0.get(suite).cloned().unwrap_or_default());
+            all.retain(|name, _| is_in_suite(name));
+
             let text = serde_json::to_string_pretty(&all)? + "\n";
-            fs::write(&path, text).map_err(|error| write_error(&path, &error))?;
+            output_file::write(&path_for(suite), FileKind::Baseline, &text)?;
         }
         Ok(())
     }
 
+    fn figures_of(&self, suite: &Path, entry: &str) -> Option<&EntryFigures> {
+        self.0.get(suite)?.get(entry)
+    }
+
     pub fn compare(&self, item: &EntryResult) -> Comparison {
-        match self.0.get(&item.name) {
+        match self.figures_of(&item.suite, &item.name) {
             Some(before) => before.compare(&item.figures, item.expected == Conclusion::Invalid),
             None => Comparison {
                 failures: Vec::new(),
@@ -185,8 +197,11 @@ impl Baseline {
 
     /// Selects the entries of one shard. The baseline's times make the shards take similarly long.
     pub fn select_shard(&self, entries: Vec<SuiteEntry>, shard: (usize, usize)) -> Vec<SuiteEntry> {
-        let known = |entry: &SuiteEntry| self.0.get(&entry.name).map_or(0.0, |it| it.seconds);
-        select_shard(entries, |entry| (known(entry), entry.name.clone()), shard)
+        let time_and_name = |entry: &SuiteEntry| {
+            let figures = self.figures_of(&entry.suite, &entry.name);
+            (figures.map_or(0.0, |it| it.seconds), entry.name.clone())
+        };
+        select_shard(entries, time_and_name, shard)
     }
 }
 
@@ -270,7 +285,8 @@ mod tests {
             };
             [names(1), names(2)]
         };
-        assert_eq!(parts(&Baseline(known.into())), ["a", "bcde"]);
+        let baseline = Baseline([(PathBuf::new(), known.into())].into());
+        assert_eq!(parts(&baseline), ["a", "bcde"]);
         assert_eq!(parts(&Baseline::default()), ["ace", "bd"]);
     }
 }

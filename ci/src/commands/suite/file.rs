@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Deserializer};
 use tribunal_adapter::toml_fields::TomlError;
@@ -53,6 +53,9 @@ pub struct SuiteEntry {
     /// The number of times that a command is repeated while its verdict is unknown; 0 by default.
     #[serde(default)]
     pub retries: u8,
+    /// The file that has the entry.
+    #[serde(skip)]
+    pub suite: PathBuf,
 }
 
 /// Parses the words of a command. The error for a single string shows the correct form.
@@ -116,7 +119,8 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
                 at: error_position(raw, &wrong, validate),
             }));
         }
-        entries.push(entry);
+        let suite = path.to_owned();
+        entries.push(SuiteEntry { suite, ..entry });
     }
     Ok(entries)
 }

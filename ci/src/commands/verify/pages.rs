@@ -9,8 +9,9 @@ use tribunal_checker::checkers::CheckerReport;
 use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use tribunal_report::diagnosis::Diagnosis;
 use tribunal_report::excerpt::Excerpt;
-use tribunal_terminal::exit::{page_error, read_error};
-use tribunal_terminal::output::{Detail, can_write};
+use tribunal_terminal::exit::read_error;
+use tribunal_terminal::output::Detail;
+use tribunal_terminal::output_file::{self, FileKind};
 
 use super::load::InputFile;
 use super::reading::Reading;
@@ -39,26 +40,21 @@ pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PageTarget
 fn paths_for(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     if inputs.len() == 1 {
         if html.is_dir() {
-            return Err(page_error(html, &"it is a folder; name a file"));
+            return Err(FileKind::HistoryPage.error(html, "it is a folder; name a file"));
         }
-        check_target(html)?;
+        output_file::check(html, FileKind::HistoryPage)?;
         return Ok(vec![html.to_owned()]);
     }
     if html.exists() && !html.is_dir() {
         let why = "it is a file; the HTML reports of several histories need a folder";
-        return Err(page_error(html, &why));
+        return Err(FileKind::HistoryPage.error(html, why));
     }
     let target = |name: &String| html.join(format!("{name}.html"));
     let targets: Vec<PathBuf> = file_names(inputs).iter().map(target).collect();
     for target in targets.iter().filter(|target| target.exists()) {
-        check_target(target)?;
+        output_file::check(target, FileKind::HistoryPage)?;
     }
     Ok(targets)
-}
-
-fn check_target(path: &Path) -> anyhow::Result<()> {
-    let checked = history_page::check_target(path).and_then(|()| can_write(path));
-    checked.map_err(|error| page_error(path, &error))
 }
 
 /// Returns a distinct name for each input's page. Repeated names get `-2`, `-3` and so on.
@@ -108,8 +104,8 @@ pub fn write(
     let path = &target.path;
     let folder = path.parent().filter(|_| target.is_one_of_several);
     let made = folder.map_or(Ok(()), fs::create_dir_all);
-    let written = made.and_then(|()| history_page::write(path, &page));
-    written.map_err(|error| page_error(path, &error))
+    made.map_err(|error| FileKind::HistoryPage.error(path, error))?;
+    history_page::write(path, &page)
 }
 
 fn page_info(case: &InputFile, reading: &Reading) -> PageInfo {

@@ -17,7 +17,7 @@ use tribunal_histories::transactions::{self, TXN, Transactions};
 use tribunal_histories::{Format, History, Order, Value};
 use tribunal_judge::streamed::Streamed;
 use tribunal_terminal::exit::{Conclusion, read_error};
-use tribunal_terminal::output;
+use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_workload::Judge;
 
 use super::load::{FilePrompt, InputFile, judge_for};
@@ -188,11 +188,11 @@ pub fn write_certificate(
     let text = serde_json::to_string(&certificate)?;
     let shown = path.display();
     // The verdict is reported even if the disk is full.
-    match output::write_atomic(path, &(text + "\n")) {
+    match output_file::write(path, FileKind::Certificate, &(text + "\n")) {
         Ok(()) => eprintln!(
             "{shown}: an order of all transactions; replayed, every read returned what it had returned"
         ),
-        Err(error) => eprintln!("error: write {shown}: {error}"),
+        Err(error) => eprintln!("error: {error}"),
     }
     Ok(())
 }

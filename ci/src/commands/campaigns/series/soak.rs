@@ -51,6 +51,7 @@ pub async fn soak(
     soak.announce();
     let is_complete = false;
     soak.save_progress(is_complete)?;
+    soak.series.check_files()?;
 
     let mut printed = soak.began;
     loop {

@@ -101,6 +101,9 @@ pub struct EntryResult {
     /// The fastest failing run, if it is to be shrunk.
     #[serde(skip)]
     pub failing: Option<FailingRun>,
+    /// The file that has the entry.
+    #[serde(skip)]
+    pub suite: PathBuf,
     /// The entry's position among those that this suite or shard runs.
     #[serde(skip)]
     pub place: usize,
@@ -124,6 +127,7 @@ impl EntryResult {
     pub fn not_run(entry: &SuiteEntry) -> EntryResult {
         EntryResult {
             name: entry.name.clone(),
+            suite: entry.suite.clone(),
             expected: entry.expected,
             verdict: Ending::NotRun,
             command: command_line(&entry.command),
@@ -163,6 +167,7 @@ impl EntryResult {
 
         TestCase {
             verdict: (self.verdict != Ending::NotRun).then(|| self.conclusion()),
+            class: self.suite.display().to_string(),
             message: outcome(self),
             details: details(self).join("\n"),
             output: output.join("\n"),
