@@ -1,6 +1,11 @@
-//! Tests a node whose data folder is lost, or does not fit its settings.
+//! Tests a node whose data folder is lost, is an older copy, or does not fit its settings.
 
-use super::cluster::{Cluster, until};
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+use tribunal_histories::Value;
+
+use super::cluster::{Cluster, contents, read, surely, until, write};
 
 /// The exit code of a node that refuses to go on.
 const REFUSED: Option<i32> = Some(254);
@@ -121,4 +126,154 @@ async fn nodes_with_different_quorums_refuse_each_other() {
         cluster.said(1).contains(reason).then_some(())
     })
     .await;
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    std::fs::create_dir(to).unwrap();
+    for (name, bytes) in contents(from) {
+        std::fs::write(to.join(name), bytes).unwrap();
+    }
+}
+
+/// Starts a node with another folder than its own, next to that one.
+fn start_with(cluster: &mut Cluster, node: u8, folder: &str) {
+    let own = cluster.data(node);
+    cluster.plans[usize::from(node) - 1].data = own.with_file_name(folder);
+    cluster.start(node);
+    cluster.plans[usize::from(node) - 1].data = own;
+}
+
+async fn put(cluster: &Cluster, value: i64) {
+    surely(&mut *cluster.client(1, true), &write(1, value)).await;
+}
+
+async fn get(cluster: &Cluster) -> Value {
+    surely(&mut *cluster.client(1, true), &read(1)).await
+}
+
+/// Restores a backup of n2 that lacks a write, which only n1 and n2 have acknowledged. n1 is killed
+/// right after that write. A hot backup is taken while n2 runs.
+async fn backup_is_refused(system: &str, is_hot: bool) {
+    let mut cluster = Cluster::new(system, 3);
+    forget_traces(&mut cluster);
+    cluster.start(1);
+    cluster.start(2);
+    put(&cluster, 1).await;
+
+    let backup = cluster.data(2).with_file_name("backup");
+    if is_hot {
+        cluster.pause(2);
+        copy_folder(&cluster.data(2), &backup);
+        cluster.signal(2, Signal::SIGCONT);
+    } else {
+        cluster.kill(2);
+        copy_folder(&cluster.data(2), &backup);
+        cluster.start(2);
+    }
+    // After the second write, n1 has heard of the first, even as a follower.
+    put(&cluster, 2).await;
+    put(&cluster, 3).await;
+    cluster.kill(1);
+    cluster.kill(2);
+
+    cluster.start(1);
+    for _ in 0..3 {
+        start_with(&mut cluster, 2, "backup");
+        assert_eq!(cluster.exit_code(2), REFUSED);
+    }
+    assert!(cluster.said(2).contains("the folder is an older copy"));
+
+    // n3 knows nothing, and would be a majority with the backup.
+    cluster.kill(1);
+    cluster.start(3);
+    start_with(&mut cluster, 2, "backup");
+    let reason = "n2 waits for n1";
+    until(reason, async || {
+        cluster.said(3).contains(reason).then_some(())
+    })
+    .await;
+
+    cluster.kill(2);
+    cluster.start(2);
+    assert_eq!(get(&cluster).await, Value::Int(3));
+}
+
+/// Starts n1 with an empty folder, which n3 would take for its first, and then with its own.
+async fn typo_is_forgiven(system: &str) {
+    let mut cluster = Cluster::new(system, 3);
+    forget_traces(&mut cluster);
+    cluster.start(1);
+    cluster.start(2);
+    put(&cluster, 1).await;
+    cluster.kill(1);
+    cluster.start(3);
+    put(&cluster, 2).await;
+
+    // n3 has learnt of n1's folder from n2.
+    cluster.kill(2);
+    start_with(&mut cluster, 1, "typo");
+    assert_eq!(cluster.exit_code(1), REFUSED);
+
+    cluster.start(1);
+    assert_eq!(get(&cluster).await, Value::Int(2));
+}
+
+#[tokio::test]
+async fn the_folders_of_layout_2_keep_their_data_and_their_ids() {
+    let kept = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let kept = kept.join("../impls/support/systems/tests/kept/folders-0.7.0");
+    let mut cluster = Cluster::new("raft", 2);
+    forget_traces(&mut cluster);
+    for node in cluster.numbers() {
+        copy_folder(&kept.join(format!("n{node}")), &cluster.data(node));
+    }
+
+    cluster.start(1);
+    start_with(&mut cluster, 2, "empty");
+    assert_eq!(cluster.exit_code(2), REFUSED);
+
+    cluster.start(2);
+    assert_eq!(get(&cluster).await, Value::Int(7));
+}
+
+mod core_sweeps {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_restored_backup_is_refused_however_often_it_starts() {
+        for (system, is_hot) in [("raft", false), ("paxos", true), ("zab", true)] {
+            backup_is_refused(system, is_hot).await;
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_node_returns_with_its_own_folder_after_a_mistyped_one() {
+        for system in ["paxos", "zab"] {
+            typo_is_forgiven(system).await;
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_cluster_starts_from_unequal_backups_without_its_files_of_folders() {
+        let mut cluster = Cluster::new("raft", 2);
+        forget_traces(&mut cluster);
+        cluster.start_all();
+        put(&cluster, 1).await;
+        cluster.kill(2);
+        copy_folder(&cluster.data(2), &cluster.data(2).with_file_name("backup"));
+        cluster.start(2);
+        put(&cluster, 2).await;
+        cluster.kill(1);
+        cluster.kill(2);
+
+        for folder in [cluster.data(1), cluster.data(2).with_file_name("backup")] {
+            std::fs::remove_file(folder.join("folders")).unwrap();
+        }
+        cluster.start(1);
+        start_with(&mut cluster, 2, "backup");
+        assert_eq!(get(&cluster).await, Value::Int(2));
+    }
 }

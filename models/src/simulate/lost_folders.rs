@@ -4,10 +4,11 @@
 //! rules of a server ([`tribunal_machine::folders`]). If every greeting is refused, the node exits
 //! without a message, and its operator restarts it with its own folder. If a greeting is accepted,
 //! the node takes part with an empty disk, and the properties show the harm.
-//! `liveness/lone_node.rs` checks what the node tells clients before any greeting.
+//! `liveness/lone_node.rs` checks what the node tells clients before any greeting, and
+//! `liveness/wrong_folders.rs` tries backups, and peers that have never met the node.
 
 use tribunal_machine::NodeId;
-use tribunal_machine::folders::{FolderGuard, FolderId, FolderIds};
+use tribunal_machine::folders::{FolderGuard, FolderId, FolderRecord, StartId};
 
 use crate::steps::action::ModelStep;
 
@@ -22,9 +23,15 @@ const REFUSED: (&str, &str) = (
 const LOST_EVERY: u64 = 8;
 
 /// The folder that replaces a lost one. The first folder of a node has the node's number.
-pub(super) fn empty_folder() -> FolderIds {
-    // With `true`, the folder is empty.
-    FolderIds::new(FolderId(0), true)
+pub(super) fn empty_folder(node: NodeId) -> FolderRecord {
+    first_start(node, FolderId(0))
+}
+
+fn first_start(node: NodeId, id: FolderId) -> FolderRecord {
+    let is_empty = true;
+    let mut record = FolderRecord::new(node, id, is_empty);
+    record.begin_start(StartId(id.0), 0);
+    record
 }
 
 impl EventLoop {
@@ -57,14 +64,12 @@ impl EventLoop {
 
 /// Returns whether a node with an empty folder gets a link with a peer, in either direction.
 fn is_accepted(node: NodeId, peer: NodeId, guard: FolderGuard) -> bool {
-    let first_folder = |id: NodeId| FolderIds::new(FolderId(id.0.into()), true);
+    let first_folder = |id: NodeId| first_start(id, FolderId(id.0.into()));
     // First let the peer meet the node's original folder, then greet it from the empty one.
     let mut of_peer = first_folder(peer);
-    let earlier = of_peer.meet(node, Some(first_folder(node).greeting_for(peer)), guard);
+    let earlier = of_peer.meet(&first_folder(node), guard);
     earlier.expect("nodes accept each other at their first start");
 
-    let mut empty = empty_folder();
-    let (to_peer, to_node) = (empty.greeting_for(peer), of_peer.greeting_for(node));
-    of_peer.meet(node, Some(to_peer), guard).is_ok()
-        || empty.meet(peer, Some(to_node), guard).is_ok()
+    let mut empty = empty_folder(node);
+    of_peer.meet(&empty, guard).is_ok() || empty.meet(&of_peer, guard).is_ok()
 }

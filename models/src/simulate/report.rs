@@ -18,7 +18,9 @@ use crate::results::hints::with_general_hints;
 use crate::results::report::{PropertyReport, Verdict};
 
 use super::counts::Counts;
-use super::liveness::{self, JudgedSeeds, PROGRESS, SERVES_NOBODY};
+use super::liveness::{
+    self, BACKUP_IS_REFUSED, JudgedSeeds, PROGRESS, SERVES_NOBODY, TYPO_IS_FORGIVEN,
+};
 use super::seed::{SeedRun, SimSetup};
 use super::seeds::SeedTotals;
 use super::shorten::SeedFinding;
@@ -87,7 +89,7 @@ impl FailingSeed {
 }
 
 /// The properties that simulations check for every system, with their descriptions.
-const BUILT_IN: [(&str, &str); 9] = [
+const BUILT_IN: [(&str, &str); 11] = [
     // The code never panics.
     judge::BUILT_IN[0],
     judge::ABOUT_DEAD_MESSAGES,
@@ -118,6 +120,14 @@ const BUILT_IN: [(&str, &str); 9] = [
     (
         SERVES_NOBODY,
         "a node that starts with an empty folder serves no client before it has heard from a peer",
+    ),
+    (
+        BACKUP_IS_REFUSED,
+        "peers refuse a node whose folder lacks a write of which they have heard",
+    ),
+    (
+        TYPO_IS_FORGIVEN,
+        "a node that was refused with a mistyped folder can return with its own",
     ),
 ];
 

@@ -26,8 +26,8 @@
 //!   records, and from nothing else.
 //!
 //! This is the whole crash model. A protocol that needs more defines it in its fault contract. A
-//! node that loses its data folder is outside this model: it has forgotten its votes, so its peers
-//! refuse it (`folders.rs`).
+//! node that loses its data folder, or gets an older copy, is outside this model: it has forgotten
+//! its votes, so its peers refuse it (`folders.rs`).
 //!
 //! # The model is never kinder than the server
 //!
@@ -72,7 +72,7 @@
 //! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |
 //! | a crash | ends the process; a power failure loses unsynced records | comes between any two steps, and loses any tail of the unsynced records | can also come between two messages of one step |
 //! | the speed of clocks | that of the computer, with the faults of a run | every order of ticks that the drift allows | random, within the drift |
-//! | a node that has lost its folder | is refused by each peer that has heard from it | does not occur | is refused by the same rules; all its peers have heard from it |
+//! | a node that has lost its folder, or has an older copy | is refused by each peer that has heard of what it lacks | does not occur | is refused by the same rules; some peer has heard of that |
 //! | outputs of one step | have no limit | more than 10,000 violate *No Panic* | more than 10,000 violate *No Panic* |
 //!
 //! ## Beyond a search

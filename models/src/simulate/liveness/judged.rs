@@ -18,6 +18,7 @@ use crate::definition::system::{
 use crate::erased::dyn_system::SystemSpec;
 use crate::simulate::counts::{Counts, GoalCount};
 
+use super::wrong_folders::{BACKUP_IS_REFUSED, MISTYPED, RESTORED, TYPO_IS_FORGIVEN};
 use super::{PROGRESS, SERVES_NOBODY, answers, leaders, leaks, lone_node, partial, progress};
 
 /// The number of seeds in which a progress property was checked.
@@ -128,6 +129,14 @@ const TALLIES: [Tally; 7] = [
     },
 ];
 
+/// The properties that few systems promise, each with its goal. They have no tally, which would
+/// appear in every system's report.
+const UNTALLIED: [(&str, &str); 3] = [
+    (SERVES_NOBODY, lone_node::LEFT_ALONE.0),
+    (BACKUP_IS_REFUSED, RESTORED.0),
+    (TYPO_IS_FORGIVEN, MISTYPED.0),
+];
+
 impl Tally {
     fn judged(&self, counts: &Counts) -> u64 {
         match self.goal {
@@ -139,10 +148,8 @@ impl Tally {
 
 /// Returns whether this is a property of the liveness phase that no seed has checked.
 pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool {
-    // Few systems promise this property, so it has no tally, which would appear in every system's
-    // report.
-    if property == SERVES_NOBODY {
-        return !counts.goals.contains_key(lone_node::LEFT_ALONE.0);
+    if let Some((_, goal)) = UNTALLIED.iter().find(|(name, _)| *name == property) {
+        return !counts.goals.contains_key(goal);
     }
 
     // If a property has several tallies, the first is for the whole property, and the others for

@@ -16,6 +16,7 @@
 //!
 //! The properties about disks are not checked here, because the empty disk would violate them.
 
+use tribunal_machine::NodeId;
 use tribunal_machine::folders::FolderGuard;
 
 use crate::definition::system::Violation;
@@ -38,23 +39,26 @@ pub(in crate::simulate) const LEFT_ALONE: (&str, &str) = (
 /// itself, and one more to take requests. Eight leave a wide margin.
 const TIMEOUTS: u64 = 8;
 
-/// Runs the stage on `calm`, a copy of the healed cluster without faults.
-pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
-    // Losing the folder takes a crash, so a simulation whose faults include none skips the stage.
+/// Chooses a node whose system promises to survive a wrong folder, and returns it with its guard.
+pub(super) fn draw_guarded_node(calm: &mut CalmCluster<'_>) -> Option<(NodeId, FolderGuard)> {
+    // Changing the folder takes a crash, so a simulation whose faults include none has no such node.
     let has_kills = calm.liveness.conditions.faults.contains(&Fault::Kill);
     let has_peers = calm.event_loop.world.state.size() > 1;
     let nodes = calm.live_nodes();
-    let picked = calm.event_loop.rng.pick(&nodes);
-    let Some(&node) = picked.filter(|_| has_kills && has_peers) else {
+    let node = *calm.event_loop.rng.pick(&nodes)?;
+
+    let guard = calm.event_loop.world.model.system.folder_guard(node);
+    let is_guarded = !matches!(guard, FolderGuard::OnlyPeers | FolderGuard::Off);
+    (has_kills && has_peers && is_guarded).then_some((node, guard))
+}
+
+/// Runs the stage on `calm`, a copy of the healed cluster without faults.
+pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
+    let Some((node, guard)) = draw_guarded_node(calm) else {
         return Ok(());
     };
 
-    let guard = calm.event_loop.world.model.system.folder_guard(node);
-    if matches!(guard, FolderGuard::OnlyPeers | FolderGuard::Off) {
-        return Ok(());
-    }
-
-    let server_refuses_clients = empty_folder().holds_clients(guard);
+    let server_refuses_clients = empty_folder(node).holds_clients(guard);
     if !server_refuses_clients {
         // The other nodes play no part, and their steps would only take time.
         for peer in calm

@@ -22,6 +22,8 @@
 //! | a leader stays | `LEADER_STAYS` | when settled | thorough | `leaders.rs` |
 //! | a node's state does not grow | `STATE_IS_BOUNDED` | when settled | thorough | `leaks.rs` |
 //! | a node that has lost its data serves no client | `SERVES_NOBODY` | when settled | thorough | `lone_node.rs` |
+//! | peers refuse a restored backup | `BACKUP_IS_REFUSED` | when settled | thorough | `wrong_folders.rs` |
+//! | a node returns after a mistyped folder | `TYPO_IS_FORGIVEN` | when settled | thorough | `wrong_folders.rs` |
 //! | a majority takes a write in a partial partition | `TAKES_WRITES` | at the heal, or when settled | last | `partial.rs` |
 //!
 //! The stages marked *thorough* take a few times as long as the rest of a simulation, so only the
@@ -34,6 +36,7 @@
 mod answers;
 mod calm;
 mod ends;
+mod folder_cluster;
 mod judged;
 mod leaders;
 mod leaks;
@@ -41,6 +44,7 @@ mod lone_node;
 mod partial;
 mod progress;
 mod stall;
+mod wrong_folders;
 
 use tribunal_machine::NodeId;
 
@@ -54,6 +58,7 @@ pub(super) use self::judged::{UNJUDGED_HISTORY, add_tallies, is_untested, judged
 pub(super) use self::lone_node::SERVES_NOBODY;
 pub use self::progress::PROGRESS;
 use self::stall::Stall;
+pub(super) use self::wrong_folders::{BACKUP_IS_REFUSED, TYPO_IS_FORGIVEN};
 use super::clients::ClientLoad;
 use super::event_loop::EventLoop;
 use super::rng::{RngStream, SimRng};
@@ -148,13 +153,23 @@ impl LivenessPhase<'_> {
                 &settled.world,
                 lone_node::ask_node_without_folder,
             ),
+            (
+                BACKUP_IS_REFUSED,
+                &settled.world,
+                wrong_folders::restore_backup,
+            ),
+            (
+                TYPO_IS_FORGIVEN,
+                &settled.world,
+                wrong_folders::mistype_folder,
+            ),
         ];
         // While a counterexample is shortened, run only the stage for its property. For `PROGRESS`,
         // `LEFT_BEHIND` and `TAKES_WRITES`, that stage is not a thorough one, so none runs here.
         // For a missing response or a panic, all stages run, because each of them can find those.
         if let Some(
             only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES
-            | SERVES_NOBODY),
+            | SERVES_NOBODY | BACKUP_IS_REFUSED | TYPO_IS_FORGIVEN),
         ) = self.shortened_property
         {
             stages.retain(|(property, ..)| *property == only);

@@ -150,7 +150,7 @@ async fn serve_client(server: ClientServer, stream: TcpStream) {
         pending::<io::Result<Infallible>>().await
     };
     let error = tokio::select! {
-        error = outbox.write_to(&mut writer) => error,
+        error = outbox.write_to(&mut writer, || None) => error,
         Err(error) = reading => error,
     };
     tracing::debug!(%error, "a client's connection ended");

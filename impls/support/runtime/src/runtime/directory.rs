@@ -12,8 +12,12 @@
 //! The second source is needed because a node's log may be behind or wrong. The node must be able
 //! to answer a leader that was added meanwhile. And it must reach a leader for which it has only an
 //! old address, from an entry that will be truncated.
+//!
+//! A removed node keeps its address, because it may have to hear of its removal. But only members
+//! are dialled until they answer. Any other peer is dialled once for each message to it, and once
+//! for each greeting from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -21,6 +25,7 @@ use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tokio::sync::{mpsc, watch};
 use tribunal_machine::NodeId;
+use tribunal_machine::machine::Members as Membership;
 use tribunal_machine::roster::Roster;
 
 use super::founders::Members;
@@ -46,6 +51,10 @@ pub(super) struct KnownMembers {
     roster: Option<Roster>,
     /// The address that each added peer has given in its latest greeting.
     return_addresses: BTreeMap<NodeId, SocketAddr>,
+    /// The voters and learners according to the state machine; empty while it knows none.
+    current: BTreeSet<NodeId>,
+    /// The peers whose greeting has not led to an attempt to dial them yet.
+    callers: BTreeSet<NodeId>,
 }
 
 impl KnownMembers {
@@ -54,6 +63,8 @@ impl KnownMembers {
             stored,
             roster,
             return_addresses: BTreeMap::new(),
+            current: BTreeSet::new(),
+            callers: BTreeSet::new(),
         }
     }
 
@@ -113,8 +124,13 @@ impl Directory {
         !self.given.is_empty()
     }
 
-    /// Returns a receiver that is notified whenever the roster changes, or a peer greets this node
-    /// in a cluster whose members can change.
+    /// The peers on the command line.
+    pub(super) fn given_peers(&self) -> BTreeSet<NodeId> {
+        self.given.keys().copied().collect()
+    }
+
+    /// Returns a receiver that is notified whenever the roster or the members change, or a peer
+    /// greets this node in a cluster whose members can change.
     pub(super) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
@@ -156,10 +172,41 @@ impl Directory {
     /// Wakes the tasks that wait to dial again. Call this once a peer's greeting has been accepted:
     /// that peer is up, and would accept this node too. Does nothing in a cluster with fixed
     /// members, whose tasks just wait for their next attempt.
-    pub(super) fn note_welcome(&self) {
-        if self.known.is_some() {
+    pub(super) fn note_welcome(&self, peer: NodeId) {
+        if let Some(known) = &self.known {
+            known.lock().callers.insert(peer);
             self.news.send_replace(());
         }
+    }
+
+    /// Records the state machine's committed members.
+    pub(super) fn follow_members(&self, members: &Membership) {
+        let Some(mut known) = self.known.as_ref().map(Mutex::lock) else {
+            return;
+        };
+        let current = members.voters.union(&members.learners);
+        if !known.current.iter().eq(current.clone()) {
+            known.current = current.copied().collect();
+            self.news.send_replace(());
+        }
+    }
+
+    /// Waits until a peer is worth dialling without a message for it: it is a member, or has
+    /// greeted this node since the last call.
+    pub(super) async fn await_reason_to_dial(&self, peer: NodeId) {
+        let mut news = self.news();
+        while !self.take_reason_to_dial(peer) {
+            // The directory has the sender, so this cannot fail.
+            let _ = news.changed().await;
+        }
+    }
+
+    fn take_reason_to_dial(&self, peer: NodeId) -> bool {
+        let Some(mut known) = self.known.as_ref().map(Mutex::lock) else {
+            return true;
+        };
+        let has_called = known.callers.remove(&peer);
+        has_called || known.current.is_empty() || known.current.contains(&peer)
     }
 
     /// Records the state machine's roster. Returns whether it has changed.
@@ -282,6 +329,27 @@ mod tests {
         assert_eq!(completed(new).unwrap(), with_address);
         assert_eq!(completed(founder).unwrap(), r#"{"founders":["n2"]}"#);
         assert_eq!(completed(NodeId(6)), None);
+    }
+
+    #[test]
+    fn a_removed_node_is_dialled_once_for_each_of_its_greetings() {
+        let directory = directory(&[]);
+        let set_voters = |voters: &[NodeId]| {
+            directory.follow_members(&Membership {
+                voters: voters.iter().copied().collect(),
+                ..Membership::default()
+            });
+        };
+        let two_attempts = || [(); 2].map(|()| directory.take_reason_to_dial(ADDED));
+        assert_eq!(two_attempts(), [true, true], "the members are unknown");
+
+        set_voters(&[NodeId(1)]);
+        assert_eq!(two_attempts(), [false, false]);
+        directory.note_welcome(ADDED);
+        assert_eq!(two_attempts(), [true, false]);
+
+        set_voters(&[NodeId(1), ADDED]);
+        assert_eq!(two_attempts(), [true, true]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 use tribunal_machine::NodeId;
 
+use super::NodeError;
 use super::client_server::ReplyTo;
 use super::crash::CrashPoint;
 use crate::service::Body;
@@ -13,8 +14,10 @@ pub(super) enum HostEvent {
     Packet { from: NodeId, packet: Vec<u8> },
     /// A session with a peer began, with this node's number for it, or broke.
     Link { peer: NodeId, session: Option<u64> },
-    /// A peer knows this node with another data folder.
-    FolderLost { peer: NodeId },
+    /// A peer speaks from another data folder than before, whose incarnations count on their own.
+    PeerReplaced { peer: NodeId },
+    /// The node must exit: a peer has shown that it has lost data, or a write has failed.
+    Fatal(NodeError),
     /// A client's call, and the destination of its answer.
     Client { origin: ReplyTo, call: ClientCall },
 }

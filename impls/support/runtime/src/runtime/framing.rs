@@ -6,10 +6,22 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tribunal_machine::folders::Mark;
 
 pub const PAYLOAD_MAX: usize = tribunal_machine::machine::MESSAGE_BYTES_MAX;
 
 const HEADER_BYTES: usize = 8;
+
+/// The bit of a frame's length that is set for [`FrameKind::Mark`]. No payload is that long.
+const MARK_BIT: u32 = 1 << 31;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameKind {
+    /// A part of the handshake, or a message of the protocol.
+    Message,
+    /// The [`Mark`] of the sender's latest write.
+    Mark,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -31,22 +43,31 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, FrameError> {
     seal(postcard::to_extend(value, open())?)
 }
 
+pub fn encode_mark(mark: Mark) -> Vec<u8> {
+    let frame = postcard::to_extend(&mark, open()).expect("a mark is plain data");
+    fill_header(frame, MARK_BIT)
+}
+
 /// Begins a frame with space for its header. The caller appends the payload.
 pub fn open() -> Vec<u8> {
     vec![0; HEADER_BYTES]
 }
 
 /// Completes a frame that [`open`] began.
-pub fn seal(mut frame: Vec<u8>) -> Result<Vec<u8>, FrameError> {
+pub fn seal(frame: Vec<u8>) -> Result<Vec<u8>, FrameError> {
     let length = frame.len() - HEADER_BYTES;
     if length > PAYLOAD_MAX {
         return Err(FrameError::TooLong { length });
     }
-    let length = (length as u32).to_le_bytes();
+    Ok(fill_header(frame, 0))
+}
+
+fn fill_header(mut frame: Vec<u8>, kind_bit: u32) -> Vec<u8> {
+    let length = ((frame.len() - HEADER_BYTES) as u32 | kind_bit).to_le_bytes();
     let checksum = checksum(length, &frame[HEADER_BYTES..]);
     frame[..4].copy_from_slice(&length);
     frame[4..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
-    Ok(frame)
+    frame
 }
 
 /// Reads the next value. Returns `None` if the stream ends between two frames.
@@ -55,24 +76,25 @@ pub async fn read<T: DeserializeOwned>(
 ) -> Result<Option<T>, FrameError> {
     let mut payload = Vec::new();
     match read_payload(reader, &mut payload).await? {
-        true => Ok(Some(postcard::from_bytes(&payload)?)),
-        false => Ok(None),
+        Some(_) => Ok(Some(postcard::from_bytes(&payload)?)),
+        None => Ok(None),
     }
 }
 
-/// Reads the next payload into `buffer`. Returns whether there is one.
+/// Reads the next payload into `buffer`. Returns `None` if the stream ends between two frames.
 pub async fn read_payload(
     reader: &mut (impl AsyncRead + Unpin),
     buffer: &mut Vec<u8>,
-) -> Result<bool, FrameError> {
+) -> Result<Option<FrameKind>, FrameError> {
     let mut header = [0; HEADER_BYTES];
     // Read the first byte separately: only before it may the stream end without an error.
     if reader.read(&mut header[..1]).await? == 0 {
-        return Ok(false);
+        return Ok(None);
     }
     reader.read_exact(&mut header[1..]).await?;
     let [l0, l1, l2, l3, c0, c1, c2, c3] = header;
-    let length = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
+    let length_and_kind = u32::from_le_bytes([l0, l1, l2, l3]);
+    let length = (length_and_kind & !MARK_BIT) as usize;
     if length > PAYLOAD_MAX {
         return Err(FrameError::TooLong { length });
     }
@@ -81,7 +103,10 @@ pub async fn read_payload(
     if checksum([l0, l1, l2, l3], buffer) != u32::from_le_bytes([c0, c1, c2, c3]) {
         return Err(FrameError::Checksum);
     }
-    Ok(true)
+    if length_and_kind & MARK_BIT != 0 {
+        return Ok(Some(FrameKind::Mark));
+    }
+    Ok(Some(FrameKind::Message))
 }
 
 fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {

@@ -50,7 +50,6 @@ use super::client_server::ReplyTo;
 use super::clock::NodeClock;
 use super::crash::CrashPoint;
 use super::event::HostEvent;
-use super::folders::lost_folder_error;
 use super::gate::{GateMark, OutputGate};
 use super::journal::DynJournal;
 use super::peers::PeerLinks;
@@ -66,8 +65,8 @@ use crate::untyped::{
 /// The maximum number of steps before their outputs leave.
 const INPUTS_MAX: usize = 256;
 
-/// The minimum interval between checks of whether the state machine leads. A check after every step
-/// would cost a busy node 5 % of its throughput.
+/// The minimum interval between checks of the state machine's leadership and members. A check after
+/// every step would cost a busy node 5 % of its throughput.
 const LEADER_POLL: Duration = Duration::from_millis(1);
 
 /// A request for the node's status. The status is taken when the request arrives, and is sent once
@@ -283,6 +282,7 @@ impl MachineHost {
     /// Tells the state machine that the frame is durable, unless the node is to crash first.
     fn on_frame_durable(&mut self) {
         self.claims.on_durable();
+        self.peers.count_write();
         let count = self.gate.frame_durable();
 
         self.crash.count_durable_frame();
@@ -303,12 +303,12 @@ impl MachineHost {
                 let up = session.is_some();
                 self.step(DynInput::Link { peer, up });
             }
-            // Each data folder has an id, and the peer remembers another id for this node. So the
-            // node has lost its data, including its votes, and must exit.
-            HostEvent::FolderLost { peer } => {
-                let can_be_replaced = self.peers.can_add_nodes();
-                return Err(lost_folder_error(self.node, peer, can_be_replaced));
+            HostEvent::PeerReplaced { peer } => {
+                if let Some(links) = &mut self.reliable {
+                    links.forget(peer);
+                }
             }
+            HostEvent::Fatal(error) => return Err(error),
             HostEvent::Client { origin, call } => self.on_call(origin, call),
         }
         Ok(())
@@ -343,19 +343,26 @@ impl MachineHost {
             && (is_timer_or_link || self.last_poll.elapsed() >= LEADER_POLL)
         {
             self.last_poll = Instant::now();
-            self.log_leadership(describe_epoch, is_timer_or_link);
+            let view = self.machine.view();
+            self.peers.follow_members(view.members.as_ref());
+            self.log_leadership(view, describe_epoch, is_timer_or_link);
         }
     }
 
     /// Logs when the machine begins to lead, and when it steps down. If a timer or a broken link is
     /// the cause, it could not reach a quorum.
-    fn log_leadership(&mut self, describe_epoch: fn(u64) -> String, is_timer_or_link: bool) {
+    fn log_leadership(
+        &mut self,
+        view: View,
+        describe_epoch: fn(u64) -> String,
+        is_timer_or_link: bool,
+    ) {
         let View {
             epoch,
             leads,
             members,
             ..
-        } = self.machine.view();
+        } = view;
         let epoch_led_before = self.leads.map(|(led, _)| led);
         if epoch_led_before == leads.then_some(epoch) {
             return;

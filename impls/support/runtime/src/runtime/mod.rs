@@ -12,8 +12,8 @@
 //! ```
 //!
 //! Other modules support the links. `founders` stores the nodes that began the cluster, `directory`
-//! holds the peers' addresses, and `reliable` resends lost messages. `incarnations` and `folders`
-//! detect a peer that has lost data.
+//! holds the peers' addresses, and `reliable` resends lost messages. `folders` and `announcer`
+//! detect a peer that has lost data, and `incarnations` one whose successor already runs.
 //!
 //! The runtime is tested like a protocol. Its disk is a trait, and `journal/crash/` runs short
 //! sequences of writes on a simulated disk, with a crash at every point. A *trace* records a real
@@ -21,6 +21,7 @@
 //! mistakes in the runtime, and a test detects each of them.
 
 mod accept;
+mod announcer;
 mod client_server;
 mod clock;
 mod crash;

@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use tribunal_machine::folders::FolderGuard;
 use tribunal_machine::{Clock, NodeId};
 
+use super::accept::BoxTask;
 use super::client_server::{self, ClientServer};
 use super::clock::NodeClock;
 use super::directory::KnownMembers;
@@ -92,8 +93,9 @@ impl Setup {
         // Store the settings, or fail if the folder's data was written with other ones.
         founding.settings.settle(journal, node)?;
         let has_peers = !options.peers.is_empty();
-        // Nodes remember the ids of each other's data folders, to notice one that was lost.
-        let folders = KnownFolders::open(journal, has_peers, founding.guard, founding.settings)?;
+        // Nodes remember each other's data folders, to notice one that has lost data.
+        let folders =
+            KnownFolders::open(journal, node, has_peers, founding.guard, founding.settings)?;
         // The links need to follow the members only if those can change.
         let known_members = founding
             .claimed
@@ -180,6 +182,7 @@ impl ServerNode {
         let (events, inbox) = mpsc::channel(EVENTS_MAX);
         let own = PeerIdentity::new(machine, &options.cluster, node, ready.recovery.incarnation);
         let peers = PeerLinks::start(machine, own, links, peer_listener, events.clone());
+        let first_greetings = peers.await_first_greetings();
         let recovered = Recovered {
             journal,
             durable,
@@ -200,7 +203,11 @@ impl ServerNode {
             crashable: options.crashable,
         };
         let mut clients = JoinSet::new();
-        clients.spawn(client_server::serve(server, client_listener));
+        let serve_clients: BoxTask = Box::pin(async move {
+            first_greetings.await;
+            client_server::serve(server, client_listener).await;
+        });
+        clients.spawn(serve_clients);
         Ok(ServerNode {
             ready,
             host,

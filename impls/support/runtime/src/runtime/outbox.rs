@@ -43,6 +43,8 @@ struct OutboxState {
     /// The session whose messages are accepted. A session is a pair of connections to a peer, which
     /// begin and end together. With `None`, only messages without a session are accepted.
     session: Option<u64>,
+    /// True if the writer must take a turn, even without bytes.
+    is_writer_woken: bool,
     broken: bool,
     finished: bool,
 }
@@ -96,6 +98,30 @@ impl Outbox {
         self.changed.notify_one();
     }
 
+    /// Makes the writer ask for its `lead`, although no bytes may wait.
+    pub(super) fn wake_writer(&self) {
+        self.state().is_writer_woken = true;
+        self.changed.notify_one();
+    }
+
+    /// Drops all waiting messages but the newest, and waits until there is a further one. The
+    /// outbox must have no writer meanwhile.
+    pub(super) async fn trim_and_await_more(&self) {
+        let kept = self.trim();
+        while self.state().bytes == kept {
+            self.changed.notified().await;
+        }
+    }
+
+    /// Keeps only the newest message, and returns its length.
+    fn trim(&self) -> usize {
+        let mut state = self.state();
+        let newest = state.queue.pop_back();
+        state.bytes = newest.as_ref().map_or(0, Vec::len);
+        state.queue = newest.into_iter().collect();
+        state.bytes
+    }
+
     /// Lets the writer end once everything is written.
     pub(super) fn finish(&self) {
         self.state().finished = true;
@@ -103,13 +129,20 @@ impl Outbox {
     }
 
     /// Writes queued bytes until a write fails, or the outbox breaks or is finished. Returns the
-    /// reason.
-    pub(super) async fn write_to(&self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Error {
+    /// reason. Each write begins with the bytes that `lead` returns at that time.
+    pub(super) async fn write_to(
+        &self,
+        writer: &mut (impl AsyncWrite + Unpin),
+        mut lead: impl FnMut() -> Option<Vec<u8>>,
+    ) -> io::Error {
         let mut chunk = Vec::new();
         loop {
             chunk.clear();
             if let Err(error) = self.take(&mut chunk).await {
                 return error;
+            }
+            if let Some(bytes) = lead() {
+                chunk.splice(..0, bytes);
             }
             if let Err(error) = writer.write_all(&chunk).await {
                 return error;
@@ -132,7 +165,7 @@ impl Outbox {
         }
     }
 
-    /// Waits for bytes, and takes as many as one write allows.
+    /// Waits for bytes or for `wake_writer`, and takes as many bytes as one write allows.
     async fn take(&self, chunk: &mut Vec<u8>) -> io::Result<()> {
         loop {
             let finished = {
@@ -147,6 +180,9 @@ impl Outbox {
                     chunk.extend(bytes);
                 }
                 state.writing = chunk.len();
+                if std::mem::take(&mut state.is_writer_woken) {
+                    return Ok(());
+                }
                 state.finished
             };
             if !chunk.is_empty() {
@@ -229,7 +265,7 @@ mod tests {
         let mut read = Vec::new();
         let reading = async { tokio::io::AsyncReadExt::read_to_end(&mut far, &mut read).await };
         tokio::select! {
-            _ = outbox.write_to(&mut near) => unreachable!("nothing ends it"),
+            _ = outbox.write_to(&mut near, || None) => unreachable!("nothing ends it"),
             _ = reading => unreachable!("nor this"),
             () = outbox.drained() => {}
         }

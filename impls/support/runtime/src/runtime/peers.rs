@@ -3,9 +3,10 @@
 //! Each direction of a link has its own connection, which the sender opens:
 //!
 //! 1. The sender `dial`s, and sends a *greeting*. That has a *hello*, with its name, cluster and
-//!    number of starts. It may also have its cluster's members, and the id of its data folder.
+//!    number of starts. It may also have its cluster's members, and its record of data folders.
 //! 2. The receiver checks the greeting (`admit`), and replies with a *welcome* or a refusal.
-//! 3. The sender writes messages until the connection breaks, and then dials again.
+//! 3. The sender writes messages until the connection breaks, and then dials again. Between them, it
+//!    announces its writes (`announcer.rs`).
 //!
 //! Messages wait in a queue of limited size, an `Outbox`, and are lost beyond it or if the
 //! connection breaks. This is all that [`Channel::Unordered`] promises. Two modules build more on
@@ -37,23 +38,26 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
+use tribunal_machine::folders::{FolderId, Loss};
+use tribunal_machine::machine::Members;
 use tribunal_machine::roster::Roster;
 
-use super::Options;
 use super::accept::{self, BoxTask};
+use super::announcer::Announcer;
 use super::directory::{Directory, KnownMembers, PeerQueues};
 use super::event::HostEvent;
-use super::folders::{KnownFolders, Mismatch};
-use super::framing::{self, FrameError};
+use super::folders::{KnownFolders, Mismatch, describe_loss, lost_folder_error};
+use super::framing::{self, FrameError, FrameKind};
 use super::incarnations::PeerIncarnations;
 use super::outbox::{Outbox, WhenFull};
 use super::sessions::{self, SessionOffer};
 use super::wire::{Greeting, HelloReply, PeerIdentity, SessionName};
+use super::{NodeError, Options};
 use crate::service::{Body, Refusal};
 use crate::untyped::MachineType;
 
@@ -72,9 +76,9 @@ const SILENT_ELECTIONS: u32 = 4;
 /// The shortest such silence, which leaves TCP time for a few attempts of its own.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 
-/// The reason for refusing a node that returns with an empty or different data folder. Such a node
-/// has forgotten its votes and records, which its peers rely on.
-const LOST_FOLDER: &str = "it has lost its data folder";
+/// The longest time for which clients wait for the first greetings. A peer that is up and reachable
+/// dials ten times in it.
+const FIRST_GREETINGS_LIMIT: Duration = REDIAL.saturating_mul(10);
 
 pub(super) struct LinkSettings {
     /// The peers on the command line.
@@ -117,9 +121,11 @@ pub(super) struct PeerHub {
     silence_max: Duration,
     /// The highest incarnation of each peer: the number of times that the peer has started.
     incarnations: PeerIncarnations,
-    /// The id of each node's data folder, which shows if a node returns without its data. `None` if
-    /// the library's caller is responsible for the members.
-    folders: Option<Mutex<KnownFolders>>,
+    /// The record of each node's data folder, which shows if a node returns without its data.
+    /// `None` if the library's caller is responsible for the members.
+    folders: Option<KnownFolders>,
+    /// The peers on the command line that have not greeted this node yet.
+    unheard: watch::Sender<BTreeSet<NodeId>>,
     /// The reason for which each peer was last refused. A peer keeps retrying, but each reason is
     /// logged only once.
     refusals: Mutex<BTreeMap<NodeId, String>>,
@@ -163,10 +169,22 @@ impl PeerHub {
         }
     }
 
-    /// Makes the node exit, because `peer` knows it with another data folder.
-    async fn report_lost_folder(&self, peer: NodeId) {
-        // An error means that the node is ending anyway.
-        let _ = self.events.send(HostEvent::FolderLost { peer }).await;
+    /// Makes the node exit, because `peer` has shown that it has lost data, including its votes.
+    async fn report_loss(&self, peer: NodeId, loss: Loss) {
+        if let Some(folders) = &self.folders
+            && let Err(error) = folders.note_refusal(peer)
+        {
+            tracing::error!(%peer, %error, "the refusal could not be stored");
+        }
+
+        let can_be_replaced = self.directory.members().is_some();
+        let error = lost_folder_error(self.identity.node, peer, loss, can_be_replaced);
+        self.report(HostEvent::Fatal(error)).await;
+    }
+
+    async fn report(&self, event: HostEvent) {
+        // An error means that the node is ending.
+        let _ = self.events.send(event).await;
     }
 }
 
@@ -175,6 +193,8 @@ pub(super) struct PeerLinks {
     hub: Arc<PeerHub>,
     /// The unknown destinations that have already been logged.
     strangers: Mutex<BTreeSet<NodeId>>,
+    /// True if a write has become durable since the last call of `announce_writes`.
+    has_new_write: bool,
     _tasks: JoinSet<()>,
 }
 
@@ -187,15 +207,17 @@ impl PeerLinks {
         events: mpsc::Sender<HostEvent>,
     ) -> PeerLinks {
         let (new_links, mut unstarted) = mpsc::unbounded_channel();
+        let directory = Directory::new(identity.node, settings.addresses, settings.members);
         let hub = Arc::new(PeerHub {
-            directory: Directory::new(identity.node, settings.addresses, settings.members),
+            unheard: watch::Sender::new(directory.given_peers()),
+            directory,
             identity,
             events,
             machine,
             links: (machine.assumptions)().links,
             silence_max: settings.silence_max,
             incarnations: PeerIncarnations::default(),
-            folders: settings.folders.map(Mutex::new),
+            folders: settings.folders,
             refusals: Mutex::default(),
             new_links,
         });
@@ -214,9 +236,13 @@ impl PeerLinks {
         let serve = move |stream| -> BoxTask { Box::pin(serve_peer(welcoming.clone(), stream)) };
         let accept: BoxTask = Box::pin(accept::serve_all(listener, "peer", Box::new(serve)));
         tasks.spawn(accept);
+
+        let sync_marks: BoxTask = Box::pin(keep_marks_synced(hub.clone()));
+        tasks.spawn(sync_marks);
         PeerLinks {
             hub,
             strangers: Mutex::default(),
+            has_new_write: false,
             _tasks: tasks,
         }
     }
@@ -240,18 +266,50 @@ impl PeerLinks {
         }
     }
 
-    pub(super) fn can_add_nodes(&self) -> bool {
-        self.hub.directory.members().is_some()
+    /// Notes the state machine's members, so that removed nodes are no longer dialled.
+    pub(super) fn follow_members(&self, members: Option<&Members>) {
+        if let Some(members) = members {
+            self.hub.directory.follow_members(members);
+        }
     }
 
-    /// Returns whether the node must refuse clients for now. A node that began with an empty folder
-    /// may have lost its data, and would answer from an empty store. Only a peer can tell, so the
-    /// node waits for the greeting of one.
-    pub(super) fn must_refuse_clients(&self) -> bool {
+    /// Returns the reason to refuse clients until a peer has accepted this node's folder, if there
+    /// is one.
+    pub(super) fn refusal_of_clients(&self) -> Option<String> {
+        let has_peers = self.hub.directory.has_given_peers();
+        self.hub.folders.as_ref()?.refusal_of_clients(has_peers)
+    }
+
+    /// Returns a task that ends when the node may serve clients. A node that answers from its own
+    /// data first gives its peers the chance to refuse its folder. It does not wait for them to
+    /// come up, because a restart during a partition must not keep it from serving.
+    pub(super) fn await_first_greetings(&self) -> BoxTask {
         let folders = self.hub.folders.as_ref();
-        // A node without any peers on its command line does not wait, because no greeting may ever
-        // arrive.
-        folders.is_some_and(|it| it.lock().holds_clients()) && self.hub.directory.has_given_peers()
+        let must_wait = folders.is_some_and(KnownFolders::serves_stored_data_alone);
+        let mut unheard = self.hub.unheard.subscribe();
+        Box::pin(async move {
+            if must_wait {
+                let all_heard = unheard.wait_for(BTreeSet::is_empty);
+                let _ = timeout(FIRST_GREETINGS_LIMIT, all_heard).await;
+            }
+        })
+    }
+
+    /// Counts a frame of the journal that has become durable.
+    pub(super) fn count_write(&mut self) {
+        if let Some(folders) = &self.hub.folders {
+            folders.count_write();
+            self.has_new_write = true;
+        }
+    }
+
+    /// Tells all peers of the latest write now, because a client is about to rely on it.
+    pub(super) fn announce_writes(&mut self) {
+        if std::mem::take(&mut self.has_new_write) {
+            for peer in self.hub.directory.all_queues() {
+                peer.outbox.wake_writer();
+            }
+        }
     }
 
     /// Waits until the kernel has all messages to all peers.
@@ -273,6 +331,14 @@ impl PeerLinks {
             }
             None => {}
         }
+    }
+}
+
+/// Syncs the peers' marks in the background, and makes the node exit if that fails.
+async fn keep_marks_synced(hub: Arc<PeerHub>) {
+    if let Some(folders) = &hub.folders {
+        let error = folders.keep_marks_synced().await;
+        hub.report(HostEvent::Fatal(error)).await;
     }
 }
 
@@ -325,6 +391,14 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
                     () = error.back_off(peer, &mut logged_refusal) => {}
                     _ = news.changed() => {}
                 }
+
+                // A removed node may never return, so it must cost neither attempts nor memory. The
+                // newest message tells it of its removal.
+                tokio::select! {
+                    biased;
+                    () = hub.directory.await_reason_to_dial(peer) => {}
+                    () = outbox.trim_and_await_more() => {}
+                }
             }
         }
     }
@@ -367,13 +441,25 @@ async fn await_other_addresses(hub: &PeerHub, peer: NodeId, known: &[SocketAddr]
 pub(super) struct OutLink {
     writer: OwnedWriteHalf,
     pub(super) reader: OwnedReadHalf,
+    /// `None` if the peer takes no marks.
+    announcer: Option<Announcer>,
 }
 
 impl OutLink {
     /// Sends the queued messages until the connection fails, and returns the error.
     pub(super) async fn send_all(&mut self, outbox: &Outbox) -> io::Error {
+        let reminder = self.announcer.as_ref().map(|it| it.remind(outbox));
+        let remind = async {
+            if let Some(reminder) = reminder {
+                reminder.await;
+            }
+            std::future::pending().await
+        };
+
+        let next_mark = || self.announcer.as_mut()?.next_frame();
         tokio::select! {
-            error = outbox.write_to(&mut self.writer) => error,
+            error = outbox.write_to(&mut self.writer, next_mark) => error,
+            error = remind => error,
             error = broken(&mut self.reader) => error,
         }
     }
@@ -426,23 +512,36 @@ pub(super) async fn dial(
     let stream = connected.map_err(io::Error::from)??;
     configure(&stream, hub.silence_max)?;
 
+    let folders = hub.folders.as_ref();
+    let (folder, record) = folders.map(|it| it.greeting_for(peer)).unzip();
     let greeting = Greeting {
         hello: hub.identity.hello(peer, session),
         members: hub.directory.members(),
-        // The ids and stored settings by which the peer notices a lost or mismatched data folder.
-        folder: hub.folders.as_ref().map(|it| it.lock().card_for(peer)),
+        folder,
+        record,
     };
     let (mut reader, mut writer) = stream.into_split();
     writer.write_all(&greeting.encode()?).await?;
-    match framing::read(&mut reader).await? {
-        Some(HelloReply::Welcome) => Ok(OutLink { writer, reader }),
-        Some(HelloReply::Refused(why)) => Err(DialError::Refused(why)),
-        Some(HelloReply::FolderLost) => {
-            hub.report_lost_folder(peer).await;
-            Err(DialError::Refused(LOST_FOLDER.to_owned()))
-        }
-        None => Err(DialError::Io(io::ErrorKind::UnexpectedEof.into())),
-    }
+
+    let announcer = match framing::read(&mut reader).await? {
+        Some(HelloReply::Welcome) => None,
+        Some(HelloReply::WelcomeWithMarks) => folders.map(|it| Announcer::new(it.own_mark())),
+        Some(HelloReply::Refused(why)) => return Err(DialError::Refused(why)),
+        Some(HelloReply::FolderLost) => return Err(give_up(hub, peer, Loss::OtherFolder).await),
+        Some(HelloReply::OlderCopy) => return Err(give_up(hub, peer, Loss::OlderCopy).await),
+        None => return Err(DialError::Io(io::ErrorKind::UnexpectedEof.into())),
+    };
+    Ok(OutLink {
+        writer,
+        reader,
+        announcer,
+    })
+}
+
+/// Makes the node exit after a peer has refused its folder, and returns that refusal.
+async fn give_up(hub: &PeerHub, peer: NodeId, loss: Loss) -> DialError {
+    hub.report_loss(peer, loss).await;
+    DialError::Refused(describe_loss(loss).to_owned())
 }
 
 /// Makes a connection send without delay, and fail after `silence_max` without an acknowledgement.
@@ -468,9 +567,18 @@ fn configure(stream: &TcpStream, silence_max: Duration) -> io::Result<()> {
 pub(super) struct InLink {
     pub(super) reader: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
+    /// The peer's folder, if the peer announces its writes to it.
+    folder: Option<FolderId>,
 }
 
 impl InLink {
+    pub(super) async fn welcome(&mut self) -> Result<(), FrameError> {
+        match self.folder {
+            Some(_) => self.reply(&HelloReply::WelcomeWithMarks).await,
+            None => self.reply(&HelloReply::Welcome).await,
+        }
+    }
+
     pub(super) async fn reply(&mut self, reply: &HelloReply) -> Result<(), FrameError> {
         self.writer.write_all(&framing::encode(reply)?).await?;
         Ok(())
@@ -479,7 +587,12 @@ impl InLink {
     /// Passes the peer's messages to the host until the connection ends, perhaps with an error.
     pub(super) async fn receive(&mut self, from: NodeId, hub: &PeerHub) -> Result<(), FrameError> {
         let mut payload = Vec::new();
-        while framing::read_payload(&mut self.reader, &mut payload).await? {
+        while let Some(kind) = framing::read_payload(&mut self.reader, &mut payload).await? {
+            if kind == FrameKind::Mark {
+                self.store_mark(from, &payload, hub).await?;
+                continue;
+            }
+
             let event = if hub.links.are_reliable() {
                 let packet = std::mem::take(&mut payload);
                 HostEvent::Packet { from, packet }
@@ -492,6 +605,23 @@ impl InLink {
             }
         }
         Ok(())
+    }
+
+    /// Stores a mark of the peer. After an error, no further message may be accepted.
+    async fn store_mark(&self, from: NodeId, mark: &[u8], hub: &PeerHub) -> Result<(), FrameError> {
+        let (Some(folders), Some(id)) = (&hub.folders, self.folder) else {
+            return Ok(());
+        };
+        let why = match folders.hear(from, id, postcard::from_bytes(mark)?) {
+            Ok(true) => return Ok(()),
+            // The peer's next greeting will be refused.
+            Ok(false) => "a third node knows the peer with another data folder",
+            Err(error) => {
+                hub.report(HostEvent::Fatal(NodeError::Disk(error))).await;
+                "the peer's mark could not be stored"
+            }
+        };
+        Err(io::Error::other(why).into())
     }
 }
 
@@ -509,22 +639,27 @@ async fn admit_and_receive(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), 
     let mut incoming = InLink {
         reader: BufReader::with_capacity(64 << 10, reader),
         writer,
+        folder: None,
     };
     let mut payload = Vec::new();
-    if !framing::read_payload(&mut incoming.reader, &mut payload).await? {
+    let first_frame = framing::read_payload(&mut incoming.reader, &mut payload).await?;
+    if first_frame.is_none() {
         return Ok(());
     }
     let greeting = Greeting::decode(&payload)?;
     let from = greeting.hello.from;
-    let peer = match admit(hub, &greeting) {
+    let peer = match admit(hub, &greeting).await {
         Ok(peer) => peer,
-        Err(Mismatch::PeerHasLostFolder) => {
-            hub.log_refusal(from, LOST_FOLDER);
-            return incoming.reply(&HelloReply::FolderLost).await;
+        Err(Mismatch::PeerHasLost(loss)) => {
+            hub.log_refusal(from, describe_loss(loss));
+            let reply = match loss {
+                Loss::OtherFolder => HelloReply::FolderLost,
+                Loss::OlderCopy => HelloReply::OlderCopy,
+            };
+            return incoming.reply(&reply).await;
         }
-        // The peer knows this node with another folder, so it is this node that has lost its data.
-        Err(Mismatch::HasLostFolder) => {
-            hub.report_lost_folder(from).await;
+        Err(Mismatch::HasLost(loss)) => {
+            hub.report_loss(from, loss).await;
             return Ok(());
         }
         Err(Mismatch::Other(why)) => {
@@ -535,7 +670,11 @@ async fn admit_and_receive(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), 
 
     hub.refusals.lock().remove(&from);
     // The peer is up and would accept this node too, so wake the tasks that wait to dial again.
-    hub.directory.note_welcome();
+    hub.directory.note_welcome(from);
+    hub.unheard.send_if_modified(|peers| peers.remove(&from));
+    if hub.folders.is_some() {
+        incoming.folder = greeting.record.map(|record| record.id());
+    }
 
     let hello = greeting.hello;
     // With sessions, the peer's session task takes over the connection and sends the welcome.
@@ -543,7 +682,7 @@ async fn admit_and_receive(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), 
         let _ = offers.send(SessionOffer { hello, incoming }).await;
         return Ok(());
     }
-    incoming.reply(&HelloReply::Welcome).await?;
+    incoming.welcome().await?;
     tracing::info!(peer = %from, incarnation = hello.incarnation, "peer connected");
     match incoming.receive(from, hub).await {
         Err(error) => tracing::warn!(peer = %from, %error, "peer's connection broke"),
@@ -553,12 +692,13 @@ async fn admit_and_receive(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), 
 }
 
 /// Returns the queues of the peer that sent this greeting, or the reason to refuse it.
-fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch> {
+async fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch> {
     // Check the hello first, so that a stranger changes neither addresses nor incarnations.
     let Greeting {
         hello,
         members,
         folder,
+        record,
     } = greeting;
     if let Some(why) = hub.identity.refusal(hello) {
         return Err(why.into());
@@ -578,7 +718,12 @@ fn admit(hub: &Arc<PeerHub>, greeting: &Greeting) -> Result<PeerQueues, Mismatch
     // Check the folder before the incarnation. A new folder also counts incarnations from 1 again,
     // but the lost folder is the better reason to report.
     if let Some(folders) = &hub.folders {
-        folders.lock().meet(from, folder.as_ref())?;
+        folders.meet(from, folder.as_ref(), record.as_ref())?;
+        if let Some(record) = record
+            && hub.incarnations.note_folder(from, record.id())
+        {
+            hub.report(HostEvent::PeerReplaced { peer: from }).await;
+        }
     }
     let refusal = hub.incarnations.refusal(from, hello.incarnation);
     refusal.map_or(Ok(peer), |why| Err(why.into()))

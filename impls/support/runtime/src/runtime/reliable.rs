@@ -72,6 +72,11 @@ impl ReliableLinks {
         peer.unacknowledged.push_back(message);
     }
 
+    /// Drops the link to a peer, so that its next packet is a first contact.
+    pub(super) fn forget(&mut self, peer: NodeId) {
+        self.peers.remove(&peer);
+    }
+
     /// Handles a peer's packet, and returns its message if that is the next in order.
     pub(super) fn receive<'a>(
         &mut self,

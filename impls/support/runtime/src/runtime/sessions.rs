@@ -112,7 +112,7 @@ impl SessionManager {
                 None => return pending().await,
             }
         };
-        incoming.reply(&HelloReply::Welcome).await?;
+        incoming.welcome().await?;
         self.run(name, outgoing, incoming, local_number).await;
         // Only the lower end connects on its own initiative, so it must pause between sessions.
         sleep(REDIAL).await;
@@ -134,7 +134,7 @@ impl SessionManager {
             incoming.reply(&HelloReply::Refused(why)).await?;
             return Ok(());
         };
-        incoming.reply(&HelloReply::Welcome).await?;
+        incoming.welcome().await?;
         // Stop dialling back if the peer offers another session, or closes this one.
         let outgoing = tokio::select! {
             outgoing = dial_back(&self.hub, self.peer, self.address, name) => outgoing?,

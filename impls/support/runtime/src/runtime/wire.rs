@@ -13,6 +13,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tribunal_machine::NodeId;
+use tribunal_machine::folders::FolderRecord;
 
 use super::folders::FolderCard;
 use super::founders::Members;
@@ -47,9 +48,11 @@ pub(super) struct Greeting {
     /// no further than that.
     pub(super) members: Option<Members>,
     /// The ids and stored settings of the sender's data folder, by which the receiver notices a
-    /// lost or mismatched folder. They come last for the same reason, after empty members if there
+    /// lost or mismatched folder. They come next for the same reason, after empty members if there
     /// are none.
     pub(super) folder: Option<FolderCard>,
+    /// The sender's whole knowledge of folders. It follows `folder`, at which release 0.7.0 stops.
+    pub(super) record: Option<FolderRecord>,
 }
 
 impl Greeting {
@@ -57,7 +60,10 @@ impl Greeting {
         match (&self.members, &self.folder) {
             (members, Some(folder)) => {
                 let members = members.clone().unwrap_or_default();
-                framing::encode(&(&self.hello, members, folder))
+                match &self.record {
+                    Some(record) => framing::encode(&(&self.hello, members, folder, record)),
+                    None => framing::encode(&(&self.hello, members, folder)),
+                }
             }
             (Some(members), None) => framing::encode(&(&self.hello, members)),
             (None, None) => framing::encode(&self.hello),
@@ -71,6 +77,7 @@ impl Greeting {
             // Empty members that only precede a folder are decoded as `Some`, like any others.
             members: take_if_any(&mut rest)?,
             folder: take_if_any(&mut rest)?,
+            record: take_if_any(&mut rest)?,
         })
     }
 }
@@ -99,6 +106,10 @@ pub(super) enum HelloReply {
     Refused(String),
     /// The dialler is known with another data folder.
     FolderLost,
+    /// A welcome for a greeting with a record. The dialler may send marks between its messages.
+    WelcomeWithMarks,
+    /// The dialler's data folder lacks a write that it has announced.
+    OlderCopy,
 }
 
 #[derive(Clone, Debug)]
@@ -194,6 +205,7 @@ mod tests {
                 hello,
                 members,
                 folder: None,
+                record: None,
             };
             let payload = &greeting.encode().unwrap()[8..];
             assert_eq!(Greeting::decode(payload).unwrap(), greeting);

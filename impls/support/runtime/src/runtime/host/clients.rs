@@ -37,10 +37,9 @@ impl MachineHost {
             let why = "too much is waiting for the disk";
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
-        // A node with an empty folder may have lost its data, and would answer from an empty store.
-        // Only a peer can tell, by the folder's id.
-        if self.peers.must_refuse_clients() {
-            let why = "this node began with an empty folder, and has not heard from a peer yet";
+        // A node that may have lost its data would answer from the wrong store. Only a peer can
+        // tell.
+        if let Some(why) = self.peers.refusal_of_clients() {
             return origin.reply(Err(Refusal::new(Code::TEMPORARILY_UNAVAILABLE, why)));
         }
 

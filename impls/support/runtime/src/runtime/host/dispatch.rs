@@ -121,6 +121,9 @@ impl MachineHost {
             Outgoing::Answer { id, outcome } => {
                 // Only a success counts towards a crash, because a refusal promises nothing.
                 let is_success = matches!(outcome, Outcome::Ok(_));
+                if is_success {
+                    self.peers.announce_writes();
+                }
                 let last_response = self.answer(id, outcome);
                 if is_success {
                     self.crash

@@ -31,7 +31,9 @@ use crate::untyped::{self, MachineType};
 /// Layout 1 needs no code of its own, because its files are a special case of layout 2. In layout
 /// 1, a checkpoint's name had the same number as the only journal after it. Also, every snapshot
 /// was written in full, and never as a recipe that says how to compute it from the log.
-const LAYOUT: u32 = 2;
+///
+/// Layout 3 differs from layout 2 only in the content of `folders`, and in the file `marks`.
+const LAYOUT: u32 = 3;
 
 /// The size of the pieces in which a long file is synced. A single large sync would hold up the
 /// syncs of the journal, which share the disk and the file system's own journal with it.
@@ -179,6 +181,7 @@ impl DataFolder {
         Ok(CheckedFile {
             path,
             bytes,
+            layout,
             number,
             start: end,
         })
@@ -220,16 +223,21 @@ impl DataFolder {
         &self,
         name: &str,
     ) -> Result<Option<T>, JournalError> {
+        let file = self.read_if_present(name)?;
+        file.map(|file| file.decode()).transpose()
+    }
+
+    /// Reads a file that is the only one of its kind, if it exists.
+    pub(in crate::runtime) fn read_if_present(
+        &self,
+        name: &str,
+    ) -> Result<Option<CheckedFile>, JournalError> {
         if !self.names()?.iter().any(|found| found == name) {
             return Ok(None);
         }
-        // Such a file is the only one of its kind, and the kind has the file's name.
+        // The kind has the file's name.
         let kind = name;
-        let file = self.read_checked(kind, name)?;
-        let value = postcard::from_bytes(file.only_frame()?);
-        value
-            .map_err(|_| file.damaged("its content is unknown"))
-            .map(Some)
+        self.read_checked(kind, name).map(Some)
     }
 
     /// Writes a value to a small file of its own, atomically.
@@ -313,9 +321,10 @@ fn is_unwritable(error: &io::Error) -> bool {
 pub(super) const TEMPORARY: &str = ".tmp";
 
 /// The content of a file whose preamble has been verified.
-pub(super) struct CheckedFile {
+pub(in crate::runtime) struct CheckedFile {
     pub path: PathBuf,
     pub bytes: Vec<u8>,
+    pub layout: u32,
     /// The number in the preamble; see `DataFolder::preamble`.
     pub number: u64,
     /// The offset in `bytes` at which the frames after the preamble start.
@@ -330,6 +339,12 @@ impl CheckedFile {
             FrameRead::Frame { payload, end } if end == self.bytes.len() => Ok(payload),
             _ => Err(self.damaged("the file is broken")),
         }
+    }
+
+    /// Decodes the value in a file that [`DataFolder::store`] has written.
+    pub(in crate::runtime) fn decode<T: DeserializeOwned>(&self) -> Result<T, JournalError> {
+        let value = postcard::from_bytes(self.only_frame()?);
+        value.map_err(|_| self.damaged("its content is unknown"))
     }
 
     /// The error for damage right after the preamble.

@@ -126,7 +126,12 @@ impl DynJournal {
 
     /// Returns whether the node has never written a record.
     pub fn is_empty(&self) -> bool {
-        self.sequence == 1
+        self.frames_written() == 0
+    }
+
+    /// The number of frames that the node has ever written, including those in checkpoints.
+    pub fn frames_written(&self) -> u64 {
+        self.sequence - 1
     }
 
     /// Syncs the data that recovery has read, deletes unused files, and counts the start.

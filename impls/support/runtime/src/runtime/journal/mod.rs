@@ -10,7 +10,8 @@
 //!   bulk-0007, -0008  the bulk data of the file with the same number
 //!   incarnation       how often the node was started
 //!   members           the nodes that founded the cluster, and the addresses of later ones
-//!   folders           the random id of this folder, and those of the peers' folders
+//!   folders           the id and the history of this folder, and the ids of the peers' folders
+//!   marks             the latest writes that the peers have announced
 //!   settings          the settings that the data depends on
 //! ```
 //!
@@ -18,8 +19,8 @@
 //! sequence number. A frame is atomic, so a crash keeps a prefix of the persists, each complete.
 //!
 //! A node refuses to start with a damaged journal. But some protocols can repair damaged data from
-//! other nodes. Such *bulk data* is kept apart, in files without checksums. The ids in `folders`
-//! let peers notice that a node has lost its data folder.
+//! other nodes. Such *bulk data* is kept apart, in files without checksums. With `folders` and
+//! `marks`, a node notices that a peer has lost data.
 //!
 //! # Checkpoints
 //!
@@ -50,6 +51,7 @@ mod disk;
 mod folder;
 mod frames;
 mod log;
+mod overwritten;
 mod recovery;
 mod side_file;
 
@@ -65,6 +67,7 @@ pub use self::disk::{Disk, DiskFile, FileSystem};
 pub(super) use self::folder::DataFolder;
 pub use self::folder::Identity;
 pub(super) use self::log::DynJournal;
+pub(super) use self::overwritten::OverwrittenFile;
 use crate::options::Mutant;
 use crate::side_file::BULK;
 use crate::untyped::{self, AnyValue, DynDurable};
@@ -157,6 +160,7 @@ pub struct JournalSettings {
 const INCARNATION: &str = "incarnation";
 pub(super) const MEMBERS: &str = "members";
 pub(super) const FOLDERS: &str = "folders";
+pub(super) const MARKS: &str = "marks";
 pub(super) const SETTINGS: &str = "settings";
 const JOURNAL: &str = "journal";
 const CHECKPOINT: &str = "checkpoint";

@@ -27,7 +27,8 @@ use super::folder::{DataFolder, TEMPORARY};
 use super::frames::{self, FrameRead};
 use super::side_file::SideFile;
 use super::{
-    BULK, CHECKPOINT, FOLDERS, INCARNATION, JOURNAL, JournalError, MEMBERS, SETTINGS, file_name,
+    BULK, CHECKPOINT, FOLDERS, INCARNATION, JOURNAL, JournalError, MARKS, MEMBERS, SETTINGS,
+    file_name,
 };
 use crate::side_file::{bulk_position, read_bulk};
 use crate::untyped::DynDurable;
@@ -199,7 +200,7 @@ impl FolderListing {
                 Some((kind, number.parse().ok()?))
             });
             match numbered {
-                None if ![INCARNATION, MEMBERS, FOLDERS, SETTINGS].contains(&final_name) => {
+                None if ![INCARNATION, MEMBERS, FOLDERS, MARKS, SETTINGS].contains(&final_name) => {
                     let file = folder.path(&name);
                     let found = format!("`{}`, which is not a file of a node", file.display());
                     return Err(JournalError::foreign(path, found));

@@ -245,7 +245,7 @@ fn another_layout_is_refused_as_such() {
     refuses(
         &write_contents(&files),
         &identity(),
-        "files of layout 9, not 1 to 2",
+        "files of layout 9, not 1 to 3",
     );
 }
 
