@@ -6,6 +6,7 @@ use nix::sys::signal::Signal;
 use tribunal_histories::Value;
 
 use super::cluster::{Cluster, contents, read, surely, until, write};
+use crate::support::json;
 
 /// The exit code of a node that refuses to go on.
 const REFUSED: Option<i32> = Some(254);
@@ -234,6 +235,18 @@ async fn the_folders_of_layout_2_keep_their_data_and_their_ids() {
 
     cluster.start(2);
     assert_eq!(get(&cluster).await, Value::Int(7));
+}
+
+#[test]
+fn seeds_restore_a_backup_and_mistype_a_folder() {
+    // Only every eighth seed has these stages, if it has kills.
+    let (code, report, stderr) = json(&["simulate", "raft", "--seeds", "1..33"]);
+    assert_eq!(code, 0, "{stderr}");
+
+    let properties = report["properties"].as_array().unwrap();
+    for name in ["An Old Backup Is Refused", "A Mistyped Folder Is Forgiven"] {
+        assert!(properties.iter().any(|it| it["name"] == name), "{name}");
+    }
 }
 
 mod core_sweeps {

@@ -1,6 +1,7 @@
 //! Tests a cluster that grows and shrinks, as `docs/reference/systems.md` shows it.
 
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 
 use super::cluster::{Cluster, until};
 
@@ -115,4 +116,32 @@ async fn a_node_that_missed_an_addition_follows_the_new_node_and_keeps_its_addre
         (reply["type"] == "write_ok").then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_removed_node_is_no_longer_dialled() {
+    let mut cluster = Cluster::new("raft", 1);
+    cluster.start(1);
+    let removed = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let member = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for (change, node, listener) in [
+        ("add-learner", "n2", &removed),
+        ("remove", "n2", &removed),
+        ("add-learner", "n3", &member),
+    ] {
+        let address = listener.local_addr().unwrap();
+        let body =
+            json!({"type": "reconfigure", "change": change, "node": node, "address": address});
+        succeed(&cluster, 1, body).await;
+    }
+
+    // Both listeners hang up at once. The calls to the member measure the time.
+    let (mut to_removed, mut to_member) = (0, 0);
+    while to_member < 12 {
+        tokio::select! {
+            _ = removed.accept() => to_removed += 1,
+            _ = member.accept() => to_member += 1,
+        }
+    }
+    assert!(to_removed <= 2, "{to_removed} calls");
 }

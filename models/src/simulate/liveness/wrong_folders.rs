@@ -148,3 +148,36 @@ impl Story<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tribunal_machine::folders::FolderGuard;
+
+    use super::*;
+    use crate::simulate::rng::RngStream;
+
+    /// Returns the number of stories, out of 200, that violate their property.
+    fn count_violations(guard: FolderGuard) -> usize {
+        let mut violations = 0;
+        for seed in 0..200 {
+            let mut story = Story {
+                cluster: FolderCluster::new(2 + seed as usize / 50, guard),
+                rng: &mut SimRng::new(seed, RngStream::Calm),
+                node: NodeId(1),
+                witness: NodeId(2),
+            };
+            let result = match seed % 2 {
+                0 => story.restore_backup(),
+                _ => story.mistype_folder(),
+            };
+            violations += usize::from(result.is_err());
+        }
+        violations
+    }
+
+    #[test]
+    fn every_story_ends_well_with_the_rules_and_none_without() {
+        assert_eq!(count_violations(FolderGuard::NeedsPeers), 0);
+        assert_eq!(count_violations(FolderGuard::Off), 200);
+    }
+}
