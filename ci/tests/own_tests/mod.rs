@@ -5,6 +5,7 @@ mod assertions;
 mod clusters;
 mod commands;
 mod invariants;
+mod large_datagrams;
 mod multicast;
 mod templates;
 

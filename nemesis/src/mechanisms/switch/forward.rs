@@ -5,10 +5,10 @@
 //!
 //! A packet takes these steps, all in `SwitchFabric`:
 //!
-//! 1. `forward` reads it from the sender's port.
+//! 1. `forward` reads it from the sender's port, and `receive` joins it if it comes in fragments.
 //! 2. `route` finds the receiver, and so the link.
 //! 3. `apply_faults` drops it, delays it, resets its connection, or lets it pass.
-//! 4. `write` puts it on the receiver's port.
+//! 4. `write` puts it on the receiver's port, in fragments again if it needs them.
 //!
 //! A packet can wait in two places between steps 3 and 4. A delayed packet waits in the
 //! `DelayQueue`, for `deliver_due`. And a cut that silently drops packets keeps one of each TCP
@@ -33,7 +33,8 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::answers::{AnswerFate, AnswerFaults};
 use super::device::{HEADER, Port};
-use super::packet::{self, TcpSegment};
+use super::fragments::{self, Reassembly};
+use super::packet::{self, Fragment, TcpSegment};
 use super::power::PowerStates;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
@@ -227,6 +228,7 @@ impl SwitchFabric {
     /// Forwards packets until the other end of `shutdown` is closed.
     pub fn forward(&self, shutdown: &UnixStream) {
         let mut buffer = vec![0; HEADER + 65_536];
+        let mut reassembly = Reassembly::default();
         let readable = |file| PollFd::new(file, PollFlags::POLLIN);
         let ports = self.ports.values().map(|port| readable(port.data.as_fd()));
         // One entry for each port, and a last one for `shutdown`.
@@ -256,9 +258,25 @@ impl SwitchFabric {
                     let Some(size) = port.read(&mut buffer) else {
                         break;
                     };
-                    self.route(*from, &mut buffer[..size], &mut queue);
+                    self.receive(*from, &mut buffer[..size], &mut reassembly, &mut queue);
                 }
             }
+        }
+    }
+
+    /// Routes a whole packet, or the datagram that a fragment completes.
+    fn receive(
+        &self,
+        from: Node,
+        packet: &mut [u8],
+        reassembly: &mut Reassembly,
+        queue: &mut DelayQueue,
+    ) {
+        let Some(fragment) = Fragment::parse(packet) else {
+            return self.route(from, packet, queue);
+        };
+        if let Some(mut datagram) = reassembly.add(from, &fragment, Instant::now()) {
+            self.route(from, &mut datagram, queue);
         }
     }
 
@@ -447,8 +465,12 @@ impl SwitchFabric {
         if self.power.lock().is_off(to) && !is_probe(packet) {
             return;
         }
-        if let Some(port) = self.ports.get(&to) {
-            port.write(packet);
+        let Some(port) = self.ports.get(&to) else {
+            return;
+        };
+        match fragments::split(packet) {
+            Some(fragments) => fragments.iter().for_each(|fragment| port.write(fragment)),
+            None => port.write(packet),
         }
     }
 

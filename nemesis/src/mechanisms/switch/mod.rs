@@ -23,6 +23,7 @@
 //! |---|---|
 //! | [`device`] | network devices |
 //! | `forward` | the forwarding thread, and the state of the links |
+//! | `fragments` | joins the fragments of a datagram, and splits it again |
 //! | `rules` | decides the fate of the packets of a link |
 //! | `answers` | loses or delays responses |
 //! | `localhost` | routes ports of 127.0.0.1 to the nodes that own them |
@@ -67,6 +68,7 @@ use crate::vocabulary::{Cut, FaultKind, Node, RequestFilter, Strength};
 mod answers;
 pub mod device;
 mod forward;
+mod fragments;
 mod localhost;
 mod packet;
 mod power;

@@ -10,9 +10,12 @@
 //! A packet is a plain slice of bytes. A `TcpSegment` keeps only the last two offsets, and borrows
 //! nothing. So each of its methods takes the packet from which it was parsed, and may change it.
 //!
+//! Only [`Fragment`] reads fragments. All other functions take whole packets (`fragments.rs`).
+//!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
 use std::net::Ipv4Addr;
+use std::ops::Range;
 
 use super::device::HEADER;
 
@@ -21,10 +24,20 @@ const IP: usize = HEADER;
 
 // The offsets of the IP header's fields in a packet.
 const TOTAL_LENGTH: usize = IP + 2;
+const IDENTIFICATION: usize = IP + 4;
+const FRAGMENTATION: usize = IP + 6;
 const PROTOCOL: usize = IP + 9;
 const IP_CHECKSUM: usize = IP + 10;
 const SOURCE: usize = IP + 12;
 const DESTINATION: usize = IP + 16;
+
+/// The length of an IP header without options.
+const IP_HEADER_MIN: usize = 20;
+
+// The bits of the field `FRAGMENTATION`. The offset counts units of eight bytes.
+const DONT_FRAGMENT: u16 = 0x4000;
+const MORE_FRAGMENTS: u16 = 0x2000;
+const FRAGMENT_OFFSET: u16 = 0x1fff;
 
 // The offsets of fields within a TCP header. UDP has its ports in the same place.
 const DESTINATION_PORT: usize = 2;
@@ -68,8 +81,7 @@ pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
     Some(octets.into())
 }
 
-/// Returns the destination port of a TCP or UDP packet. Only the first fragment of a datagram has a
-/// port. This is not checked, so the result for a later fragment is meaningless.
+/// Returns the destination port of a TCP or UDP packet.
 pub fn destination_port(packet: &[u8]) -> Option<u16> {
     let start = after_ip(packet)?;
     let port = packet.get(start + DESTINATION_PORT..start + DESTINATION_PORT + 2)?;
@@ -113,6 +125,100 @@ pub fn datagram(packet: &[u8], port: u16) -> Option<&[u8]> {
 /// Returns the offset at which the IP header ends.
 fn after_ip(packet: &[u8]) -> Option<usize> {
     Some(IP + usize::from(packet.get(IP)? & 15) * 4)
+}
+
+/// Returns the 16-bit field at this offset in a packet.
+fn field(packet: &[u8], at: usize) -> u16 {
+    u16::from_be_bytes([packet[at], packet[at + 1]])
+}
+
+/// Splits an IPv4 packet into its headers, up to the end of that of IP, and its payload.
+fn split_ip(packet: &[u8]) -> Option<(&[u8], &[u8])> {
+    destination_address(packet)?;
+    let start = after_ip(packet).filter(|start| *start >= IP + IP_HEADER_MIN)?;
+    let end = IP + usize::from(field(packet, TOTAL_LENGTH));
+    Some((packet.get(..start)?, packet.get(start..end)?))
+}
+
+/// Like `split_ip`, for a packet that may be sent in fragments: its sender allows that, and has left
+/// neither its checksum nor its segmentation to the device.
+pub fn split_if_fragmentable(packet: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (headers, payload) = split_ip(packet)?;
+    let has_offload = headers[..HEADER] != [0; HEADER];
+    let is_forbidden = field(headers, FRAGMENTATION) & DONT_FRAGMENT != 0;
+    (!has_offload && !is_forbidden).then_some((headers, payload))
+}
+
+/// Builds a packet with the part of a datagram's payload that begins at `offset`. With all of the
+/// payload, that is the whole datagram. Returns `None` if it is too long for IP.
+pub fn assemble(headers: &[u8], part: &[u8], offset: usize, has_more: bool) -> Option<Vec<u8>> {
+    let mut packet = [headers, part].concat();
+    packet[..HEADER].fill(0);
+
+    let length = u16::try_from(packet.len() - IP).ok()?;
+    let more_bit = if has_more { MORE_FRAGMENTS } else { 0 };
+    let fragmentation = (offset / 8) as u16 | more_bit;
+    packet[TOTAL_LENGTH..TOTAL_LENGTH + 2].copy_from_slice(&length.to_be_bytes());
+    packet[FRAGMENTATION..FRAGMENTATION + 2].copy_from_slice(&fragmentation.to_be_bytes());
+    fill_ip_checksum(&mut packet[..headers.len()]);
+    Some(packet)
+}
+
+/// Computes the checksum of the IP header, with which `headers` ends.
+fn fill_ip_checksum(headers: &mut [u8]) {
+    headers[IP_CHECKSUM..IP_CHECKSUM + 2].fill(0);
+    let checksum = !fold(sum(&headers[IP..]));
+    headers[IP_CHECKSUM..IP_CHECKSUM + 2].copy_from_slice(&checksum.to_be_bytes());
+}
+
+/// The fields that the fragments of one datagram share.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct DatagramId {
+    source: Ipv4Addr,
+    destination: Ipv4Addr,
+    protocol: u8,
+    identification: u16,
+}
+
+/// A packet with only a part of a datagram.
+pub struct Fragment<'a> {
+    pub id: DatagramId,
+    /// The packet up to the end of its IP header.
+    pub headers: &'a [u8],
+    pub payload: &'a [u8],
+    offset: usize,
+    /// False for the last part.
+    pub has_more: bool,
+}
+
+impl Fragment<'_> {
+    /// Returns `None` for a whole packet.
+    pub fn parse(packet: &[u8]) -> Option<Fragment<'_>> {
+        let (headers, payload) = split_ip(packet)?;
+        let fragmentation = field(headers, FRAGMENTATION);
+        if fragmentation & (MORE_FRAGMENTS | FRAGMENT_OFFSET) == 0 {
+            return None;
+        }
+
+        let id = DatagramId {
+            source: source_address(packet)?,
+            destination: destination_address(packet)?,
+            protocol: headers[PROTOCOL],
+            identification: field(headers, IDENTIFICATION),
+        };
+        Some(Fragment {
+            id,
+            headers,
+            payload,
+            offset: usize::from(fragmentation & FRAGMENT_OFFSET) * 8,
+            has_more: fragmentation & MORE_FRAGMENTS != 0,
+        })
+    }
+
+    /// The place of this part in the datagram's payload.
+    pub fn range(&self) -> Range<usize> {
+        self.offset..self.offset + self.payload.len()
+    }
 }
 
 /// The offsets of the TCP header and of the payload within a packet.
@@ -301,9 +407,7 @@ impl TcpSegment {
         // Clear `NEEDS_CHECKSUM` and the other offload flags, because the checksums will be
         // complete.
         packet[..HEADER].fill(0);
-        packet[IP_CHECKSUM..IP_CHECKSUM + 2].fill(0);
-        let checksum = !fold(sum(&packet[IP..self.start]));
-        packet[IP_CHECKSUM..IP_CHECKSUM + 2].copy_from_slice(&checksum.to_be_bytes());
+        fill_ip_checksum(&mut packet[..self.start]);
         packet[self.start + TCP_CHECKSUM..self.start + TCP_CHECKSUM + 2].fill(0);
         // The TCP checksum also covers a pseudo-header: both addresses, the protocol and the
         // length.
