@@ -16,7 +16,7 @@ mod journal;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::io::ErrorKind::WouldBlock;
+use std::io::{self, ErrorKind::WouldBlock};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -237,16 +237,63 @@ async fn deliver(
         let _ = receiver.as_ref().map(|receiver| receiver.set_nodelay(true));
     }
     let Some(to) = receiver else { return false };
-    // `pass` returns `None` if the link is cut. Once its first byte has passed, a message is sent
-    // completely, whatever happens to the link.
-    let written = match gate.pass(|| to.try_write(message)) {
+
+    // Once its first byte has passed, a message is sent completely, whatever happens to the link.
+    let written = match begin_write(to, gate, message).await {
         None => return false,
         Some(Ok(written)) => to.write_all(&message[written..]).await,
-        Some(Err(error)) if error.kind() == WouldBlock => to.write_all(message).await,
         Some(Err(error)) => Err(error),
     };
     if written.is_err() {
         *receiver = None;
     }
     written.is_ok()
+}
+
+/// Writes the beginning of a message as soon as the receiver has room, and returns its length.
+/// Returns `None` if the link is cut before then.
+async fn begin_write(to: &TcpStream, gate: &LinkGate, message: &[u8]) -> Option<io::Result<usize>> {
+    loop {
+        match gate.pass(|| to.try_write(message))? {
+            Err(error) if error.kind() == WouldBlock => {}
+            written => return Some(written),
+        }
+
+        // The next attempt reports an error of the connection, or the cut.
+        tokio::select! {
+            _ = to.writable() => {}
+            () = gate.closed() => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_message_behind_a_full_buffer_crosses_no_cut() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let target = listener.local_addr().unwrap();
+        let to = TcpStream::connect(target).await.unwrap();
+        let (mut node, _) = listener.accept().await.unwrap();
+
+        let mut buffered = 0;
+        while let Ok(written) = to.try_write(&[0; 1 << 16]) {
+            buffered += written;
+        }
+
+        let gate = LinkGate::new(Link { from: 1, to: 2 }, None);
+        let cut_and_read = async {
+            gate.cuts.send_modify(|cuts| cuts.add(Cut::Hold));
+            node.read_exact(&mut vec![0; buffered]).await.unwrap();
+        };
+        let mut receiver = Some(to);
+        let delivery = deliver(&mut receiver, target, &gate, b"late\n");
+        let (has_arrived, ()) = tokio::join!(biased; delivery, cut_and_read);
+        assert!(!has_arrived);
+    }
 }
