@@ -93,6 +93,28 @@ impl Window {
     }
 }
 
+/// Returns the longest silence that is not suspicious for a peer that was never heard. A seeded bug
+/// does not count.
+pub(crate) fn first_timeout(config: &Config<AccrualSettings>) -> u64 {
+    let correct = Config {
+        bug: None,
+        ..config.clone()
+    };
+    let window = Window::new(&correct);
+
+    // φ grows with the silence, so a binary search finds where it passes the threshold.
+    let (mut least, mut most) = (0, correct.patience.most);
+    while least < most {
+        let middle = least + (most - least).div_ceil(2);
+        if window.is_over(middle, &correct) {
+            most = middle - 1;
+        } else {
+            least = middle;
+        }
+    }
+    least
+}
+
 /// φ for this many thousandths of a deviation above the mean, interpolated in the table.
 fn phi(deviations: i128) -> u64 {
     let last = PHI.len() as i128 - 1;
@@ -198,6 +220,13 @@ mod tests {
         let config = config(2);
         assert_eq!(window(&[]).phi(10, &config), 301);
         assert_eq!(window(&[30]).phi(30, &config), 301);
+    }
+
+    #[test]
+    fn the_first_timeout_follows_from_phi_unless_the_longest_silence_is_shorter() {
+        // φ = 1 lies 1.28 deviations above the expected silence of 10.
+        assert_eq!(first_timeout(&config(100)), 138);
+        assert_eq!(first_timeout(&config(1000)), 1000);
     }
 
     #[test]

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use crate::accrual::first_timeout;
 use crate::bugs::IGNORES_OLD_SUSPICION;
 use crate::{
     ACCRUAL_BUGS, Accrual, AccrualSettings, Config, HEARTBEAT_BUGS, Heartbeat, OBSERVER_BUGS,
@@ -185,7 +186,7 @@ impl ServerMachine for Accrual {
 
     fn silence(config: &Config<AccrualSettings>) -> Option<SuspicionTimeout> {
         let (most, pairwise) = (config.patience.most, true);
-        Some(suspicion_timeout(most, most, pairwise))
+        Some(suspicion_timeout(first_timeout(config), most, pairwise))
     }
 
     fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<dyn Client> {
@@ -243,6 +244,21 @@ mod tests {
     use tribunal_machine::NodeId;
 
     use super::*;
+
+    #[test]
+    fn the_shortest_timeout_of_accrual_is_below_its_longest_silence() {
+        let patience = AccrualSettings {
+            threshold: 8000,
+            window: 100,
+            expected: 50,
+            deviation_min: 60,
+            most: 800,
+        };
+        let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)], patience);
+        let timeout = Accrual::silence(&config).unwrap();
+        assert_eq!(timeout.shortest, Duration::from_millis(386));
+        assert_eq!(timeout.longest, Duration::from_millis(800));
+    }
 
     #[test]
     fn the_reply_lists_the_names_of_suspects() {
