@@ -15,7 +15,8 @@ inputs:
     default: tribunal-${{ github.job }}-${{ strategy.job-index }}
   keep:
     description: The paths in the artifact, one on each line. Set it if your command has `--out`. Empty keeps nothing.
-    # The disks of nodes can be large, and can have names that an artifact does not allow.
+    # The disks of nodes can be large, and can have names that an artifact does not allow. Those of
+    # `--keep-disks` stay, because `replay` needs them. A later line overrides an earlier one.
     default: |
       tribunal-runs
       merged.html
@@ -23,6 +24,7 @@ inputs:
       !tribunal-runs/latest
       !tribunal-runs/**/nodes/*/data/**
       !tribunal-runs/**/shared/**
+      tribunal-runs/**/disk-*/**
 
 outputs:
   verdict:

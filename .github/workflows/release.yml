@@ -47,6 +47,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v8
         with:
+          pattern: dist-*
           path: dist
           merge-multiple: true
       - run: >-
