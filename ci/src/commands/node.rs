@@ -249,7 +249,7 @@ fn runtime_options(flags: &NodeOptions) -> anyhow::Result<Options> {
             after: flags.compact_after,
             keep: flags.compact_keep,
         },
-        settings: SettingArg::settings(&flags.set),
+        settings: SettingArg::settings(&SettingArg::with_secrets(&flags.set)?),
         mutant: flags.mutant,
     })
 }

@@ -1,7 +1,7 @@
 //! Output to stdout: text for the terminal, or exactly one JSON object.
 //!
 //! Text from outside must never act on the terminal. Every message and report passes through this
-//! module, which escapes control characters.
+//! module, which escapes control characters and masks secrets.
 
 mod pretty;
 mod screen;
@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use tribunal_adapter::secrets::mask;
 
 pub use self::pretty::pretty;
 pub use self::screen::{
@@ -109,7 +110,7 @@ pub fn emit<T: Serialize>(
     match format {
         OutputFormat::Json => {
             HAS_PRINTED.store(true, Ordering::Relaxed);
-            write_line(&plain(&serde_json::to_string(object)?))
+            write_line(&plain(&mask(&serde_json::to_string(object)?)))
         }
         OutputFormat::Human => print_line(text().trim_end_matches('\n')),
     }
@@ -167,7 +168,7 @@ pub fn capture_in_tests() {
 
 /// Writes a line to stderr, and ignores a closed pipe.
 pub fn print_stderr(words: fmt::Arguments<'_>) {
-    let words = Screen::render(Screen::of_stderr(), &words.to_string());
+    let words = Screen::render(Screen::of_stderr(), &mask(&words.to_string()));
     if IS_TEST.load(Ordering::Relaxed) {
         return std::eprintln!("{words}");
     }
@@ -176,7 +177,7 @@ pub fn print_stderr(words: fmt::Arguments<'_>) {
 
 /// Writes a line of text to stdout.
 pub fn print_line(text: &str) -> anyhow::Result<()> {
-    write_line(&Screen::render(Screen::of_stdout(), text))
+    write_line(&Screen::render(Screen::of_stdout(), &mask(text)))
 }
 
 /// Writes a line to stdout. A reader that is gone (`| head`) is no failure.

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use regex_lite::Regex;
 use tempfile::NamedTempFile;
+use tribunal_adapter::secrets::mask;
 
 use crate::exit::usage;
 
@@ -35,6 +36,8 @@ pub enum FileKind {
     Events,
     /// The results of one part of a suite, a soak or a check.
     Part,
+    /// The violation that a run has seen, before its verdict.
+    Sighting,
     /// The trigger points that soaks have learnt.
     Moments,
     ManualPage,
@@ -63,7 +66,7 @@ impl FileKind {
             FileKind::Part => r#"\{"format":\d+,"of":"#,
             FileKind::Moments => r#"\{"format":\d+,"system":"#,
             FileKind::ManualPage => r"(\..*\n)*\.TH tribunal",
-            FileKind::InOwnFolder => "",
+            FileKind::Sighting | FileKind::InOwnFolder => "",
             FileKind::Data => return None,
         })
     }
@@ -106,11 +109,12 @@ pub fn check(path: &Path, kind: FileKind) -> anyhow::Result<()> {
 }
 
 /// Writes a file in one step: if the disk is full or the process is killed, the old content stays.
+/// Secrets are masked.
 pub fn write(path: &Path, kind: FileKind, text: &str) -> anyhow::Result<()> {
-    write_with(path, kind, |file| file.write_all(text.as_bytes()))
+    write_with(path, kind, |file| file.write_all(mask(text).as_bytes()))
 }
 
-/// Like [`write`], for content that `fill` produces piece by piece.
+/// Like [`write`], for content that `fill` produces piece by piece, in a command without secrets.
 pub fn write_with(
     path: &Path,
     kind: FileKind,
@@ -137,8 +141,8 @@ fn replace(
     }
     fill_file(new.as_file(), fill)?;
 
-    // A part starts again after its host was lost, and must then find its results.
-    if kind == FileKind::Part {
+    // A part starts again after its host was lost, and must then find its violations.
+    if matches!(kind, FileKind::Part | FileKind::Sighting) {
         new.as_file().sync_all()?;
     }
     new.persist(&target)?;

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`schema`] | the JSON that Compose prints |
 //! | [`keys`] | the keys that are refused, or have no effect |
+//! | [`secrets`] | the variables that are secrets |
 //! | [`builds`] | decides which images must be built again |
 
 pub mod builds;
 pub mod keys;
 pub mod schema;
+pub mod secrets;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, BufRead, BufReader};

@@ -30,7 +30,7 @@
 //! // In place of `resolve`: one service, with `ports: ["8080:80"]`.
 //! let mut web = ContainerService { name: "web".into(), ..Default::default() };
 //! web.network.published.push(PublishedPort { outside: 8080..=8080, inside: 80 });
-//! let stack = ContainerStack { project: "shop".into(), services: vec![web], runtime: "runc".into() };
+//! let stack = ContainerStack { project: "shop".into(), services: vec![web], secret_variables: Vec::new(), runtime: "runc".into() };
 //!
 //! let node = RunNode {
 //!     name: "web-1".into(),

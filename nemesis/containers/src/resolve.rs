@@ -19,10 +19,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::secrets;
 
 use self::service::ServiceSource;
 use crate::compose::builds::{self, BuildState};
 use crate::compose::schema::Project;
+use crate::compose::secrets::secret_variables;
 use crate::compose::{Compose, keys};
 use crate::images::DockerImage;
 use crate::images::cache::ImageCache;
@@ -39,6 +41,7 @@ pub fn resolve(
     progress: Progress<'_>,
 ) -> Result<Arc<ContainerStack>, String> {
     if let Some(stack) = session::known_stack(request) {
+        declare_secrets(request, &stack.secret_variables);
         return Ok(stack);
     }
 
@@ -53,6 +56,8 @@ fn resolve_uncached(
 ) -> Result<ContainerStack, String> {
     let compose = Compose::new(request)?;
     let mut project = compose.read_project(progress)?;
+    let secret_variables = secret_variables(&project, &request.variables);
+    declare_secrets(request, &secret_variables);
     leave_out(&mut project, &request.without)?;
     refuse_obstacles(&project, &request.without)?;
     // Tell the user about the keys of the Compose file that have no effect in a run.
@@ -95,7 +100,17 @@ fn resolve_uncached(
         project: project.name,
         services,
         runtime,
+        secret_variables,
     })
+}
+
+fn declare_secrets(request: &StackRequest, names: &[String]) {
+    // A value that the Compose files contain anyway, such as `postgres`, is not masked in reports.
+    let texts = request.files.iter().flat_map(std::fs::read_to_string);
+    let public = String::from_iter(texts);
+    for name in names {
+        secrets::declare(name, &request.variables[name], &public);
+    }
 }
 
 /// Removes the services in `without` and those with no replicas, and the dependencies on them.

@@ -43,6 +43,8 @@ pub struct ContainerStack {
     pub services: Vec<ContainerService>,
     /// The OCI runtime.
     pub runtime: PathBuf,
+    /// The variables of the request that feed a secret.
+    pub secret_variables: Vec<String>,
 }
 
 /// A service of a Compose file.

@@ -62,11 +62,9 @@ impl SystemPlan {
         let Some(name) = &options.system else {
             refuse!("expected a system, such as `tribunal run raft`");
         };
-        let info = tribunal_catalog::find_with(
-            name,
-            &SettingArg::settings(&options.set),
-            &options.without,
-        )?;
+        let set = SettingArg::with_secrets(&options.set)?;
+        let info =
+            tribunal_catalog::find_with(name, &SettingArg::settings(&set), &options.without)?;
         if !options.without.is_empty() && info.containers.is_none() {
             refuse!(
                 "--without names services of a Compose file, and {} has none; leave it out",
@@ -93,7 +91,7 @@ impl SystemPlan {
             bug: options.bug.clone(),
             nodes,
             net: options.net.unwrap_or_default(),
-            set: options.set.clone(),
+            set,
             without: options.without.clone(),
             wider_contract,
             limits,

@@ -5,7 +5,9 @@ use std::str::FromStr;
 
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+use tribunal_adapter::secrets;
 use tribunal_nemesis::as_typed;
+use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::joined;
 
 /// A list: `kill,pause` as a flag, `["kill", "pause"]` in a file. `none` and `[]` are empty.
@@ -109,18 +111,43 @@ pub enum NetKind {
 }
 
 /// A chosen setting of a system: `window=8`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SettingArg(String, String);
+///
+/// A secret is printed and saved as its name alone, and is read back without a value.
+/// [`SettingArg::with_secrets`] then asks for the value.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SettingArg {
+    name: String,
+    value: Option<String>,
+}
 
 impl SettingArg {
     pub fn new(name: &str, value: &str) -> SettingArg {
-        SettingArg(name.to_owned(), value.to_owned())
+        SettingArg {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+        }
+    }
+
+    /// Returns the choices, with a value for each one that has only a name.
+    pub fn with_secrets(choices: &[SettingArg]) -> anyhow::Result<Vec<SettingArg>> {
+        choices.iter().map(SettingArg::with_secret).collect()
+    }
+
+    fn with_secret(&self) -> anyhow::Result<SettingArg> {
+        if self.value.is_some() {
+            return Ok(self.clone());
+        }
+        let value = secrets::value_of(&self.name).map_err(usage)?;
+        // The secret may be the name of the project's folder, which must stay in paths.
+        let folder = std::env::current_dir().unwrap_or_default();
+        secrets::declare(&self.name, &value, &folder.to_string_lossy());
+        Ok(SettingArg::new(&self.name, &value))
     }
 
     /// Collects the choices as pairs of name and value. In a map, the last value of each name wins.
     pub fn settings<T: FromIterator<(String, String)>>(choices: &[SettingArg]) -> T {
-        let pairs = choices.iter().cloned();
-        pairs.map(|SettingArg(name, value)| (name, value)).collect()
+        let to_pair = |it: &SettingArg| (it.name.clone(), it.value.clone().unwrap_or_default());
+        choices.iter().map(to_pair).collect()
     }
 }
 
@@ -129,8 +156,12 @@ impl FromStr for SettingArg {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             Some((name, value)) if !name.is_empty() && !value.is_empty() => {
-                Ok(SettingArg(name.to_owned(), value.to_owned()))
+                Ok(SettingArg::new(name, value))
             }
+            None if !text.is_empty() => Ok(SettingArg {
+                name: text.to_owned(),
+                value: None,
+            }),
             _ => Err(format!("expected NAME=VALUE, not `{text}`")),
         }
     }
@@ -138,7 +169,18 @@ impl FromStr for SettingArg {
 
 impl fmt::Display for SettingArg {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.0, self.1)
+        match &self.value {
+            Some(value) if !secrets::is_secret(&self.name, value) => {
+                write!(f, "{}={value}", self.name)
+            }
+            _ => f.write_str(&self.name),
+        }
+    }
+}
+
+impl fmt::Debug for SettingArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 

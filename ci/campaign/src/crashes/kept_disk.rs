@@ -19,12 +19,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
-use tribunal_adapter::{NodePlan, System};
+use tribunal_adapter::{NodePlan, System, secrets};
 use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{DiskImage, DiskModel, Owner};
 use tribunal_nemesis::node_name;
 use tribunal_plan::folder::write;
-use tribunal_terminal::output::{joined, shell_path, shell_word};
+use tribunal_terminal::output::{joined, shell_path};
 
 use super::case::CrashCase;
 use super::recorded_run::RecordedRun;
@@ -151,15 +151,23 @@ fn move_to_loopback(plan: &NodePlan) -> NodePlan {
     moved
 }
 
-/// Returns a shell script that starts a node on a fresh copy of its kept data.
+/// Returns a shell script that starts a node on a fresh copy of its kept data. The script takes
+/// secrets from their variables.
 fn start_script(system: &dyn System, plan: &NodePlan, kept_data: &Path) -> String {
     let line = system.command(plan);
     let variables = line.environment.iter();
     let variables = variables.map(|(name, value)| format!("{name}={value}"));
     let program = line.program.display().to_string();
     let words = variables.chain([program]).chain(line.arguments);
-    let words = joined(words.map(shell_word), " ");
+    let words = joined(words.map(|word| secrets::shell_word(&word)), " ");
+
+    // The run's folder keeps only masked copies of these files.
+    let mut files = String::new();
+    for (path, text) in secrets::files::with_secrets(plan.data.parent().unwrap_or(&plan.data)) {
+        let (path, text) = (shell_path(&path), secrets::shell_word(&text));
+        files += &format!("(umask 077 && rm -f {path} && printf %s {text} >{path}) &&\n");
+    }
 
     let (copy, data) = (shell_path(kept_data), shell_path(&plan.data));
-    format!("rm -rf {data} && cp -a {copy} {data} && cd {data}/.. &&\nexec env {words}\n")
+    format!("{files}rm -rf {data} && cp -a {copy} {data} && cd {data}/.. &&\nexec env {words}\n")
 }

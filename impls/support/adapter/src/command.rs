@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{lines_from, log_tail};
 use crate::process_group::new_process_group;
+use crate::secrets;
 use crate::system::CommandLine;
 
 /// The time limit of a command.
@@ -158,9 +159,11 @@ pub(crate) fn describe_status(status: ExitStatus) -> String {
 }
 
 fn truncate(text: &str) -> String {
+    // A secret that is cut in two would no longer be recognised.
+    let text = secrets::mask(text);
     match text.char_indices().nth(TAIL_MAX.1) {
         Some((at, _)) => format!("{}…", &text[..at]),
-        None => text.to_owned(),
+        None => text.into_owned(),
     }
 }
 

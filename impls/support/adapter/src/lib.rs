@@ -41,7 +41,9 @@
 //! | [`service`] | the services of a manifest: how their nodes are started, probed and stopped |
 //! | [`stack`], [`node_names`] | the numbers and names of the nodes of several services |
 //! | [`settings`] | the settings of a manifest that users can choose |
+//! | [`secrets`] | the settings that are never printed or saved |
 //! | [`template`] | texts with placeholders, such as `{address}` |
+//! | `plain_path` | paths that are safe within scripts and configuration files |
 //! | [`readiness`] | checks whether a node is ready, or leads |
 //! | `http` | the requests and answers of HTTP, for probes and drivers |
 //! | [`manifest_system`] | implements the traits for the system of a manifest |
@@ -89,6 +91,7 @@ pub mod manifest_system;
 pub mod model_process;
 pub mod node_names;
 pub mod own_checker;
+mod plain_path;
 pub mod process_group;
 pub mod program_info;
 mod python_helpers;
@@ -96,6 +99,7 @@ mod python_modules;
 pub mod quantity;
 pub mod readiness;
 pub mod rust_panic;
+pub mod secrets;
 pub mod service;
 pub mod settings;
 pub mod shipped;

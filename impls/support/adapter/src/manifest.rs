@@ -26,6 +26,7 @@ use crate::manifest_schema::{
     Command, LimitsTable, ManifestSchema, NodeCounts, add_compose_services,
     expand_shipped_services, take_services,
 };
+use crate::secrets;
 use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
 use crate::shipped::{self, MANIFESTS};
@@ -362,6 +363,7 @@ fn parse(
     let mut fields = toml_fields::parse(text)?;
     add_compose_services(&mut fields, compose_services)?;
     expand_shipped_services(&mut fields)?;
+    secrets::places::declare_chosen(&fields, chosen, text);
     apply_settings(&mut fields, chosen)?;
 
     // Read the `[service.NAME]` tables apart from the rest. `set_services` joins them again.
@@ -379,6 +381,7 @@ fn parse(
         let what = format!("expected version = {VERSION}, not {}", says.version);
         return Err(at_field(("version", what)));
     }
+    says.check_secrets().map_err(at_field)?;
     says.check_operations().map_err(at_field)?;
     // The position for errors about `client.services`: that key, or else its table.
     let clients_at = field_offset(text, "services").or_else(|| field_offset(text, "client"));

@@ -116,6 +116,9 @@ pub struct ManifestSchema {
     /// Once the manifest is read, it has the chosen values.
     #[serde(default)]
     pub settings: Settings,
+    /// Further settings that are secrets, and so are never printed or saved: `["api-key"]`.
+    #[serde(default)]
+    pub(crate) secrets: Vec<String>,
     /// Other values of settings, from which each run of a soak chooses:
     /// `snapshot-count = [1000, 100]`. The system must be correct with all of them. Not allowed
     /// with `compose`.
@@ -155,6 +158,20 @@ pub struct ManifestSchema {
     /// settings.
     #[serde(default, rename = "compose")]
     pub(crate) compose_services: String,
+}
+
+impl ManifestSchema {
+    /// Refuses a misspelt name in `secrets`, which would leave its setting unprotected.
+    pub(crate) fn check_secrets(&self) -> Result<(), (&'static str, String)> {
+        let mut names = self.secrets.iter();
+        match names.find(|name| !self.settings.contains_key(*name)) {
+            Some(name) => {
+                let what = format!("there is no setting `{name}`; declare it under [settings]");
+                Err(("secrets", what))
+            }
+            None => Ok(()),
+        }
+    }
 }
 
 /// Refuses the key `service`, which `take_services` removes before serde reads the rest.

@@ -147,6 +147,7 @@ impl ManifestSchema {
             compose_services: _,
             // These describe named services, which replace `[node]`.
             service_tables: _,
+            secrets: _,
             stack: _,
         } = self;
         let NodeTable {

@@ -25,7 +25,8 @@
 //! The text after a list's colon may use the name, numbers, address, port, host and folders of the
 //! listed node. Within a service, lists and numbers refer to the nodes of that service: `{node}` is
 //! `app-2`, and its `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain
-//! text.
+//! text. Within a script or a file, a path with unusual characters is replaced by a link to it
+//! (`plain_path`).
 //!
 //! `Template::parse` splits a text into `Token`s, and `fill` replaces them with the values that a
 //! `TemplateContext` looks up. Two nodes matter for that. The *own* node is the one that the text
@@ -39,6 +40,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::Nodes;
+use crate::plain_path::{is_code, path_text};
 use crate::system::{NodeNumber, NodePlan};
 use crate::toml_fields::parsed_from_text;
 
@@ -207,6 +209,11 @@ impl TemplateContext<'_> {
 impl Template {
     /// Parses a text. An unknown placeholder is an error.
     pub fn parse(text: &str) -> Result<Template, String> {
+        Template::parse_within(text, None)
+    }
+
+    /// Parses a text, which is the item of the list with the name `list`, if there is one.
+    fn parse_within(text: &str, list: Option<&str>) -> Result<Template, String> {
         let mut tokens = Vec::new();
         let mut plain = String::new();
         let to_split = strip_split(text);
@@ -214,7 +221,7 @@ impl Template {
         while let Some(brace) = rest.find('{') {
             plain += &rest[..brace];
             rest = &rest[brace..];
-            let (token, length) = parse_token(rest)?;
+            let (token, length) = parse_token(rest, list)?;
             match token {
                 Token::Text(text) => plain += &text,
                 token => {
@@ -289,7 +296,16 @@ impl Template {
 
     /// Replaces all placeholders.
     pub fn fill(&self, context: TemplateContext<'_>) -> String {
-        self.expand(context, context.own_node().as_ref())
+        self.expand(context, context.own_node().as_ref(), self.is_code())
+    }
+
+    /// Returns whether a program may parse the text around the placeholders, as a shell would.
+    fn is_code(&self) -> bool {
+        self.tokens.iter().any(|token| match token {
+            Token::Text(text) => is_code(text),
+            Token::Each(list) => is_code(&list.between) || list.item.is_code(),
+            _ => false,
+        })
     }
 
     /// Returns the arguments that the text gives in a command: one, or any number for `{split:…}`.
@@ -330,7 +346,8 @@ impl Template {
             // Split only literal text, so that a space in a folder's name does not separate
             // arguments.
             let can_split = matches!(token, Token::Text(_));
-            extend_words(words, &part.expand(context, subject), can_split);
+            let is_in_code = false;
+            extend_words(words, &part.expand(context, subject, is_in_code), can_split);
         }
     }
 
@@ -341,15 +358,20 @@ impl Template {
     }
 
     /// Replaces all placeholders, with `subject` as the node that `{node}` and the like describe.
-    fn expand(&self, context: TemplateContext<'_>, subject: Option<&NodeWithAddress>) -> String {
+    fn expand(
+        &self,
+        context: TemplateContext<'_>,
+        subject: Option<&NodeWithAddress>,
+        is_in_code: bool,
+    ) -> String {
         let mut text = String::new();
         for token in &self.tokens {
             text += &match (token, context.plan, subject) {
                 (Token::Text(plain), ..) => plain.clone(),
-                (Token::Here, ..) => context.manifest_folder().to_string_lossy().into_owned(),
+                (Token::Here, ..) => path_text(&context.manifest_folder(), is_in_code),
                 (Token::Tribunal, ..) => {
                     let program = std::env::current_exe().unwrap_or_default();
-                    program.to_string_lossy().into_owned()
+                    path_text(&program, is_in_code)
                 }
                 (Token::Node, _, Some((node, _))) => context.name_of(*node),
                 (Token::Number, _, Some((node, _))) => context.number_of(*node).to_string(),
@@ -361,7 +383,7 @@ impl Template {
                 (Token::Host, _, Some((node, _))) => {
                     context.nodes.unwrap_or(&Nodes::default()).host(*node)
                 }
-                (Token::Run, Some(plan), _) => plan.run_folder().to_string_lossy().into_owned(),
+                (Token::Run, Some(plan), _) => path_text(&plan.run_folder(), is_in_code),
                 (Token::AddressOf(node), Some(plan), _) => context.address_at(None, *node, plan),
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
@@ -369,19 +391,19 @@ impl Template {
                 (Token::OfNode(number, item), Some(plan), _) => {
                     let mut nodes = context.addresses_in(None, plan).into_iter();
                     let named = nodes.find(|(node, _)| context.number_of(*node) == *number);
-                    item.expand(context, named.as_ref())
+                    item.expand(context, named.as_ref(), is_in_code)
                 }
                 (Token::Data, Some(plan), Some((node, _))) => {
-                    context.data_of(*node, plan).to_string_lossy().into_owned()
+                    path_text(&context.data_of(*node, plan), is_in_code)
                 }
                 (Token::Folder, Some(plan), Some((node, _))) => {
                     let data = context.data_of(*node, plan);
                     let folder = data.parent().unwrap_or(&data);
-                    folder.to_string_lossy().into_owned()
+                    path_text(folder, is_in_code)
                 }
                 (Token::Each(list), Some(plan), _) => {
                     let nodes = context.nodes_of(list, plan).into_iter();
-                    let each = nodes.map(|node| list.item.expand(context, Some(&node)));
+                    let each = nodes.map(|node| list.item.expand(context, Some(&node), is_in_code));
                     each.collect::<Vec<String>>().join(&list.between)
                 }
                 // The placeholder needs a node, and there is none. The manifest's checks refuse
@@ -405,8 +427,8 @@ fn extend_words(words: &mut Vec<String>, text: &str, can_split: bool) {
 }
 
 /// Parses the token at the start of a text that begins with a brace. Returns the token and its
-/// length.
-fn parse_token(text: &str) -> Result<(Token, usize), String> {
+/// length. `list` is the name of the list that contains the text.
+fn parse_token(text: &str, list: Option<&str>) -> Result<(Token, usize), String> {
     // The length of the name that a text begins with, if there is one and something follows it.
     let name_length = |text: &str| {
         let end = text.find(|c: char| !c.is_ascii_lowercase() && !c.is_ascii_digit());
@@ -443,13 +465,15 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             "lines" => (false, "\n"),
             _ => return brace,
         };
+        // Refuse a nested list before its item is parsed, because deep nesting would overflow the
+        // stack.
+        if let Some(outer) = list {
+            return Err(list_item_error(outer));
+        }
         let length = closing_brace(item_text).ok_or(format!("expected a }} after {{{name}:"))?;
-        let item = Template::parse(&item_text[..length])?;
+        let item = Template::parse_within(&item_text[..length], Some(name))?;
         if item.is_split || !item.tokens.iter().all(is_allowed_in_list) {
-            return Err(format!(
-                "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}}, {{host}}, {{data}}, \
-                 {{folder}}, {{run}}, {{here}} and {{tribunal}} within {{{name}:…}}"
-            ));
+            return Err(list_item_error(name));
         }
         let each = Token::Each(NodeList {
             service: service.map(str::to_owned),
@@ -468,7 +492,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         (_, None) => parse_placeholder(name)?,
         ("address", Some(service)) => Token::AddressOfService(service.to_owned()),
         ("peers", Some(service)) => {
-            parse_token(&format!("{{peers@{service}:{{node}}={{address}}}}"))?.0
+            parse_token(&format!("{{peers@{service}:{{node}}={{address}}}}"), None)?.0
         }
         // In `{host@n2}`, a node follows the `@`, and not a service.
         (_, Some(other))
@@ -481,6 +505,13 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         (_, Some(_)) => return brace,
     };
     Ok((token, head_length + 1))
+}
+
+fn list_item_error(list: &str) -> String {
+    format!(
+        "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}}, {{host}}, {{data}}, \
+         {{folder}}, {{run}}, {{here}} and {{tribunal}} within {{{list}:…}}"
+    )
 }
 
 /// Takes `@NAME` from the beginning of a text.
@@ -544,7 +575,7 @@ fn parse_placeholder(name: &str) -> Result<Token, String> {
         "folder" => Token::Folder,
         "here" => Token::Here,
         "tribunal" => Token::Tribunal,
-        "peers" => parse_token("{peers:{node}={address}}")?.0,
+        "peers" => parse_token("{peers:{node}={address}}", None)?.0,
         _ => match name.strip_prefix('n').map(str::parse) {
             Some(Ok(node)) if node > 0 => Token::AddressOf(node),
             _ => {
@@ -616,6 +647,12 @@ pub use self::{GlobalTemplate as Common, TemplateContext as Surroundings};
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deeply_nested_lists_are_refused() {
+        let text = "{peers:".repeat(20_000) + &"}".repeat(20_000);
+        assert_eq!(Template::parse(&text), Err(list_item_error("peers")));
+    }
 
     /// Fills in a text for n2, and returns the arguments with `|` between them.
     fn filled(text: &str) -> Result<String, String> {

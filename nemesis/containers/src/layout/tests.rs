@@ -47,6 +47,7 @@ fn lay_out(services: Vec<ContainerService>, nodes: &[&str]) -> Result<RunLayout,
         }
     };
     let stack = ContainerStack {
+        secret_variables: Vec::new(),
         project: "shop".to_owned(),
         services,
         runtime: PathBuf::new(),

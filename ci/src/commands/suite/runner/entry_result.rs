@@ -7,6 +7,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize, Serializer};
+use tribunal_adapter::secrets::mask_word;
 use tribunal_report::junit::TestCase;
 use tribunal_report::saved::SavedReport;
 use tribunal_report::scenarios::{self, ScenarioReport};
@@ -201,6 +202,6 @@ impl EntryResult {
 }
 
 pub(super) fn command_line(words: &[String]) -> String {
-    let words = joined(words.iter().map(shell_word), " ");
+    let words = joined(words.iter().map(|word| shell_word(&*mask_word(word))), " ");
     format!("{} {words}", program::name())
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, Program};
 use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
+use crate::secrets;
 use crate::service::Service;
 use crate::system::{CommandLine, NodePlan, ProcessOptions};
 use crate::template::Template;
@@ -129,7 +130,7 @@ pub(super) fn write_files(plan: &NodePlan, files: Vec<(String, String)>) -> Resu
     for (name, text) in files {
         let path = folder.join(name);
         let wrote = std::fs::create_dir_all(path.parent().unwrap_or(folder))
-            .and_then(|()| std::fs::write(&path, text));
+            .and_then(|()| secrets::files::write(&path, &text));
         wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }
     Ok(())

@@ -1,0 +1,173 @@
+//! Keeps secrets out of the folder of a run.
+//!
+//! A node may need a secret in one of its `files`. That file is a link to a private file elsewhere,
+//! so even a killed run does not leave it in the folder. Nodes and drivers may also print a secret,
+//! and [`hide_in`] overwrites it in their logs.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use memchr::memmem;
+
+use super::{SECRETS, mask};
+
+/// The beginning of the name of a private file.
+const PRIVATE_PREFIX: &str = "tribunal-secret-";
+
+/// The length of the pieces in which a file is searched, since a log can be larger than memory.
+const PIECE_BYTES: u64 = 1 << 20;
+
+/// The folders with the system's own files. Checksums protect these, so a changed byte would look
+/// like a corrupted disk.
+const DATA_FOLDERS: [&str; 2] = ["data", "shared"];
+
+/// Writes one of a node's `files`.
+pub(crate) fn write(path: &Path, text: &str) -> io::Result<()> {
+    if mask(text) == text {
+        return fs::write(path, text);
+    }
+
+    // Only the user can read a temporary file.
+    let mut private = tempfile::NamedTempFile::with_prefix(PRIVATE_PREFIX)?;
+    private.write_all(text.as_bytes())?;
+    remove_with_private_file(path)?;
+    #[cfg(unix)]
+    std::os::unix::fs::symlink(private.path(), path)?;
+    private.keep()?;
+    Ok(())
+}
+
+/// Returns the files below a node's folder that have a secret, with their texts.
+pub fn with_secrets(folder: &Path) -> Vec<(PathBuf, String)> {
+    let links = files_below(folder).into_iter();
+    let links = links.filter(|path| private_file_of(path).is_some());
+    let with_text = |path: PathBuf| fs::read_to_string(&path).ok().map(|text| (path, text));
+    links.filter_map(with_text).collect()
+}
+
+/// Removes all secrets from the files in a run's folder, except from the nodes' data.
+pub fn hide_in(folder: &Path) {
+    let secrets = SECRETS.read();
+    let spellings = Vec::from_iter(secrets.iter().flat_map(|it| it.spellings.clone()));
+    drop(secrets);
+    if spellings.is_empty() {
+        return;
+    }
+
+    for path in files_below(folder) {
+        let hidden = if private_file_of(&path).is_some() {
+            replace_link(&path)
+        } else if path.symlink_metadata().is_ok_and(|it| it.is_file()) {
+            overwrite(&path, &spellings)
+        } else {
+            Ok(())
+        };
+        if let Err(error) = hidden {
+            tracing::warn!(%error, "cannot remove secrets from {}", path.display());
+        }
+    }
+}
+
+/// Returns all but the folders below a folder, without following links.
+fn files_below(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if !entry.file_type().is_ok_and(|it| it.is_dir()) {
+            files.push(path);
+        } else if !DATA_FOLDERS.iter().any(|name| path.ends_with(name)) {
+            files.extend(files_below(&path));
+        }
+    }
+    files
+}
+
+/// Returns the private file to which [`write`] has linked this path, if it has.
+fn private_file_of(path: &Path) -> Option<PathBuf> {
+    let target = fs::read_link(path).ok()?;
+    let is_private = target.file_name()?.to_str()?.starts_with(PRIVATE_PREFIX);
+    is_private.then_some(target)
+}
+
+fn remove_with_private_file(path: &Path) -> io::Result<()> {
+    for file in private_file_of(path).into_iter().chain([path.to_owned()]) {
+        match fs::remove_file(file) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Replaces a link to a private file with a masked copy.
+fn replace_link(path: &Path) -> io::Result<()> {
+    let text = fs::read_to_string(path);
+    remove_with_private_file(path)?;
+    fs::write(path, &*mask(&text?))
+}
+
+/// Overwrites each secret with stars. The file keeps its length, because reports and indexes refer
+/// to offsets in logs.
+fn overwrite(path: &Path, spellings: &[String]) -> io::Result<()> {
+    let found = find_all(File::open(path)?, spellings)?;
+    if found.is_empty() {
+        return Ok(());
+    }
+
+    let mut file = File::options().write(true).open(path)?;
+    for (offset, length) in found {
+        file.seek(SeekFrom::Start(offset))?;
+        file.write_all(&vec![b'*'; length])?;
+    }
+    Ok(())
+}
+
+/// Returns the offset and the length of each secret in a file.
+fn find_all(mut file: File, spellings: &[String]) -> io::Result<Vec<(u64, usize)>> {
+    // The pieces overlap, so that each secret is whole in one of them.
+    let overlap = spellings.iter().map(String::len).max().unwrap_or(0) as u64;
+    let (mut found, mut piece) = (Vec::new(), Vec::new());
+
+    for start in (0..file.metadata()?.len()).step_by(PIECE_BYTES as usize) {
+        piece.clear();
+        file.seek(SeekFrom::Start(start))?;
+        (&file)
+            .take(PIECE_BYTES + overlap)
+            .read_to_end(&mut piece)?;
+        for spelling in spellings {
+            let offsets = memmem::find_iter(&piece, spelling);
+            found.extend(offsets.map(|offset| (start + offset as u64, spelling.len())));
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::secrets::declare;
+
+    #[test]
+    fn a_secret_leaves_logs_and_files_but_not_the_nodes_data() {
+        const SECRET: &str = "in-a-log-1";
+        declare("logged", SECRET, "");
+        let folder = tempfile::tempdir().unwrap();
+        let [log, conf, table] = ["log", "conf", "data/table"].map(|it| folder.path().join(it));
+        let first_piece = ".".repeat(PIECE_BYTES as usize - 3);
+        fs::write(&log, format!("{first_piece}{SECRET}!")).unwrap();
+        fs::create_dir(folder.path().join("data")).unwrap();
+        fs::write(&table, SECRET).unwrap();
+
+        write(&conf, &format!("key {SECRET}")).unwrap();
+        let private = fs::read_link(&conf).unwrap();
+        assert!(!private.starts_with(folder.path()));
+        assert_eq!(fs::read_to_string(&conf).unwrap(), format!("key {SECRET}"));
+
+        hide_in(folder.path());
+        assert!(fs::read_to_string(&log).unwrap() == first_piece + "**********!");
+        assert_eq!(fs::read_to_string(&conf).unwrap(), "key {set:logged}");
+        assert_eq!(fs::read_to_string(&table).unwrap(), SECRET);
+        assert!(!private.exists());
+    }
+}
