@@ -73,6 +73,21 @@ fn only_pages_write_html() {
     );
 }
 
+/// These calls would overwrite whatever has the file's name.
+#[test]
+fn commands_write_their_files_through_output_file() {
+    assert_absent(
+        &["src/commands", "pages", "report"],
+        &[
+            "fs::write(",
+            "File::create(",
+            "fs::copy(",
+            "fs::rename(",
+            ".truncate(true)",
+        ],
+    );
+}
+
 #[test]
 fn a_step_either_has_processes_or_judges() {
     assert_absent(

@@ -83,6 +83,94 @@ fn a_part_of_a_suite_that_starts_again_keeps_its_violation() {
     assert_eq!(code, 1, "{answer}");
 }
 
+mod core_sweeps {
+    use std::io::BufReader;
+    use std::process::Stdio;
+    use std::time::Duration;
+
+    use nix::sys::signal::{Signal, kill};
+    use nix::unistd::Pid;
+
+    use super::*;
+    use crate::support::{Killed, command, said, until};
+
+    const QUICK: &str = "-n 1 --seed 1 --faults none --rate 30 --sizes small --pressure 0s";
+
+    /// Returns a folder with the system `kv`. While the file `broken` exists, its reads return a value
+    /// that nobody wrote.
+    fn system_with_rare_bug() -> TestFolder {
+        let root = TestFolder::new();
+        assert_eq!(run_in(&root, "adapter new kv").0, 0);
+        let (server, broken) = (root.path().join("kv/server.py"), root.path().join("broken"));
+        let bug = format!(
+            "    if f == 'read' and len(store) > 1 and os.path.exists({broken:?}):\n        return {{'ok': -1}}\n    with lock:"
+        );
+        let text = fs::read_to_string(&server).unwrap();
+        fs::write(server, text.replace("    with lock:", &bug)).unwrap();
+        fs::write(broken, "").unwrap();
+        root
+    }
+
+    fn start_in(root: &TestFolder, words: &str) -> Killed {
+        let mut command = command(&Vec::from_iter(words.split(' ')));
+        command.stdout(Stdio::null()).stderr(Stdio::piped());
+        Killed(command.current_dir(root).spawn().unwrap())
+    }
+
+    /// Starts a command, and returns once its run has saved a violation, long before its verdict.
+    fn start_until_violation(root: &TestFolder, words: &str) -> Killed {
+        let first = start_in(root, words);
+        let sighting = root.path().join("runs/latest/violation.json");
+        assert!(until(Duration::from_secs(60), || sighting.exists()));
+        fs::remove_file(root.path().join("broken")).unwrap();
+        first
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_soak_keeps_a_violation_through_a_second_start_and_a_kill() {
+        let root = system_with_rare_bug();
+        let soak = format!("soak kv {QUICK} --swarm=false --time 1h --for 1h --shard 1/1 -o runs");
+        let first = start_until_violation(&root, &soak);
+
+        let (code, answer) = run_in(&root, &soak);
+        assert_eq!(code, 254, "{answer}");
+        assert!(answer["error"].to_string().contains("already running"));
+
+        drop(first);
+        assert_eq!(run_in(&root, "merge runs").0, 1);
+
+        // Without the sighting, the history still has the wrong read.
+        fs::remove_file(root.path().join("runs/latest/violation.json")).unwrap();
+        assert_eq!(run_in(&root, "merge runs").0, 2);
+        let mut again = start_in(&root, &soak);
+        let mut told = BufReader::new(again.0.stderr.take().unwrap());
+        said(&mut told, |line| line.starts_with("seeds ").then_some(())).unwrap();
+        kill(Pid::from_raw(again.0.id() as i32), Signal::SIGTERM).unwrap();
+        assert_eq!(again.0.wait().unwrap().code(), Some(1));
+
+        let (code, answer) = run_in(&root, "merge runs");
+        assert_eq!((code, &answer["verdicts"]["invalid"]), (1, &1.into()));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_killed_suite_keeps_the_violation_of_its_running_entry() {
+        let root = system_with_rare_bug();
+        let run = format!("run kv {QUICK} --time 5s");
+        let words = Vec::from_iter(run.split(' '));
+        let entry = format!("[[entry]]\nname = 'rare'\ncommand = {words:?}");
+        fs::write(root.path().join("trial.toml"), entry).unwrap();
+
+        let suite = "suite trial.toml --shard 1/1 --out runs";
+        drop(start_until_violation(&root, suite));
+        let (code, answer) = run_in(&root, suite);
+        assert_eq!(code, 0, "{answer}");
+        let (code, answer) = run_in(&root, "merge runs");
+        assert_eq!(code, 1, "{answer}");
+    }
+}
+
 mod sweeps {
     use std::time::Duration;
 

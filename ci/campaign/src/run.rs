@@ -22,9 +22,9 @@ use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::purpose::Purpose;
 use tribunal_cluster::running::RunningCluster;
 use tribunal_cluster::start::ClusterStart;
-use tribunal_conduct::Conductor;
 use tribunal_conduct::on_demand::Announce;
 use tribunal_conduct::on_demand::socket::ControlSocket;
+use tribunal_conduct::{Conductor, sightings};
 use tribunal_judge::history::Refutation;
 use tribunal_judge::live::LiveChecker;
 use tribunal_judge::time_limit::CheckerDeadline;
@@ -32,6 +32,7 @@ use tribunal_judge::verdict::{Judgement, judge_run};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::{self, RunFolder};
+use tribunal_report::pending_runs;
 use tribunal_report::phase::Phase;
 use tribunal_report::run::RunReport;
 use tribunal_terminal::exit::{Conclusion, usage};
@@ -178,6 +179,7 @@ async fn run_once(
             progress: &progress,
         };
         let running = start.run(adapter, &mut interrupt).await?;
+        let live = Arc::clone(&running.live);
 
         let mut conductor = Conductor::new(
             plan.clone(),
@@ -193,7 +195,10 @@ async fn run_once(
                     .run_on_demand(socket, announce, &mut interrupt)
                     .await?;
             }
-            None => conductor.run_phases(&mut interrupt).await?,
+            None => tokio::select! {
+                done = conductor.run_phases(&mut interrupt) => done?,
+                never = sightings::watch(plan, &live, &live_checker, &folder) => match never {},
+            },
         }
 
         // If all nodes hang in a run without faults, the run is its own control (see step 4): do
@@ -247,6 +252,7 @@ async fn run_once(
 /// Creates the folder of a run, with all that a replay needs.
 fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result<RunFolder> {
     let folder = RunFolder::create(out, plan)?;
+    pending_runs::add_own_run(folder.absolute())?;
     match plan.faults.playlist {
         // The schedule of a playlist is made up, so a replay must not use it.
         Some(_) => folder.save_plan(plan, &Schedule::default())?,

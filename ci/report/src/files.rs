@@ -14,6 +14,9 @@ pub const HISTORY: &str = "history.jsonl";
 
 pub const VERDICT: &str = "verdict.json";
 
+/// The violation that a run has seen. The verdict replaces it.
+pub const SIGHTING: &str = "violation.json";
+
 /// The folder with the socket of a system that is up.
 pub const CONTROL: &str = "control";
 

@@ -16,6 +16,7 @@
 //! | [`stack_traces`], [`test_cause`] | the tracebacks and panics in logs, and the assertion in the output of a test |
 //! | [`hosts`] | the host names that people see next to `n1` |
 //! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one shard, and for CI services |
+//! | [`part_lock`], [`pending_runs`] | keeps the violations of a shard through a second start and a kill |
 //! | [`coverage`] | the random choices of a soak's runs |
 //! | [`moments`], [`moment_memory`], [`moment_summary`] | the trigger points of faults, a soak's knowledge of them, and its summary |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
@@ -46,6 +47,8 @@ pub mod moments;
 pub mod node_logs;
 pub mod note;
 pub mod outages;
+pub mod part_lock;
+pub mod pending_runs;
 pub mod phase;
 pub mod rare_lines;
 pub mod roles;

@@ -5,14 +5,14 @@
 //!
 //! A CI scheduler starts a part again when its host is lost, so one part can have several *starts*.
 //! Each start reads the file that the previous one left, resumes from there, and overwrites it. A
-//! violation need not show a second time, so the file also keeps those of earlier starts.
+//! violation need not show a second time, so the file also keeps those of earlier starts. A start
+//! saves only under its [`PartLock`], and [`PendingRuns`] cover the time between two saves.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tribunal_terminal::exit::{Conclusion, usage};
@@ -21,6 +21,8 @@ use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::units::unix_ms;
 
 use super::files::CAMPAIGN;
+use super::part_lock::PartLock;
+use super::pending_runs::PendingRuns;
 use super::summary::{FailureGroup, ResultRow, Summary};
 
 const FORMAT: u32 = 1;
@@ -99,20 +101,25 @@ impl<S: Serialize> ShardResult<S> {
         }
     }
 
-    pub fn file_in(&self, folder: &Path) -> PathBuf {
+    /// Locks this part in a folder, which is created if it is missing.
+    pub fn lock_in(&self, folder: &Path) -> anyhow::Result<PartLock> {
+        PartLock::take(self.file_in(folder))
+    }
+
+    fn file_in(&self, folder: &Path) -> PathBuf {
         let of = super::files::name_for(&self.of);
         let ((number, count), plan) = (self.shard, &self.plan[..8]);
         folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"))
     }
 
-    /// Reads the results that an earlier start of the same part has left in this folder.
-    pub fn read_earlier(&self, folder: &Path) -> anyhow::Result<Option<ShardResult>> {
-        let file = self.file_in(folder);
+    /// Reads the results that an earlier start of the same part has left.
+    pub fn read_earlier(&self, lock: &PartLock) -> anyhow::Result<Option<ShardResult>> {
+        let file = lock.part_file();
         if !file.exists() {
             return Ok(None);
         }
         let remedy = "to begin this part anew, remove that file";
-        match read(&file) {
+        match read(file) {
             Ok(earlier) => Ok(Some(earlier)),
             Err(error) => Err(usage(format!("{error}; {remedy}"))),
         }
@@ -140,12 +147,12 @@ impl<S: Serialize> ShardResult<S> {
 
     /// Returns a note for the user if an earlier start found a violation. This start may well end
     /// as valid, and `merge` would then surprise the user by reporting that violation.
-    pub fn describe_earlier_violations(&self, folder: &Path) -> Option<String> {
+    pub fn describe_earlier_violations(&self, lock: &PartLock) -> Option<String> {
         let first = self.earlier_violations.first()?.runs.first()?.title();
         Some(format!(
             "an earlier start of this part has found a violation ({first}), which `merge` will report; \
              to forget it, remove {}",
-            shell_path(&self.file_in(folder))
+            shell_path(lock.part_file())
         ))
     }
 
@@ -154,14 +161,21 @@ impl<S: Serialize> ShardResult<S> {
         T::deserialize(&self.progress).ok()
     }
 
-    /// Writes the results to a folder, in place of the file of an earlier start. A command also
-    /// calls this when it begins. Otherwise, if it were killed, `merge` would take the old file for
-    /// the result of the new start.
-    pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
-        let file = self.file_in(folder);
+    /// Saves results that account for all pending runs, and drops their lists.
+    ///
+    /// A command also calls this when it begins. Otherwise, if it were killed, `merge` would take
+    /// the old file for the result of the new start.
+    pub fn save_and_settle(&self, lock: &PartLock) -> anyhow::Result<()> {
+        self.save(lock)?;
+        let lists = PendingRuns::of_part(lock.part_file());
+        lists.into_iter().for_each(PendingRuns::remove);
+        Ok(())
+    }
+
+    /// Writes the results, in place of those that were saved before.
+    pub fn save(&self, lock: &PartLock) -> anyhow::Result<()> {
         let text = serde_json::to_string(self)?;
-        fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-        output_file::write(&file, FileKind::Part, &text)
+        output_file::write(lock.part_file(), FileKind::Part, &text)
     }
 }
 
@@ -231,6 +245,7 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
         refuse!("{shown} was written by a newer version of tribunal; merge it with that one");
     }
     part.summary.valid = std::mem::take(&mut part.valid);
+    add_pending_violations(&mut part, file);
     // The folder may have been copied from another host, where the runs had other paths. If a run's
     // folder lies next to this file, point its row and its replay command there.
     let folder = file.parent().unwrap_or(Path::new(""));
@@ -245,6 +260,21 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
         }
     }
     Ok(part)
+}
+
+/// Adds the violations of the runs that were under way when the part was killed.
+fn add_pending_violations(part: &mut ShardResult, file: &Path) {
+    let lists = PendingRuns::of_part(file);
+    for group in lists.iter().filter_map(PendingRuns::violation) {
+        // The kill may have come after the run was saved, and before its list was removed.
+        let saved = part.summary.kinds.iter().chain(&part.earlier_violations);
+        let mut saved = saved
+            .filter(|it| it.verdict >= group.verdict)
+            .flat_map(|it| &it.runs);
+        if !saved.any(|row| row.run.file_name() == group.runs[0].run.file_name()) {
+            part.earlier_violations.push(group);
+        }
+    }
 }
 
 /// Divides the items among the parts so that all take about equally long, and returns those of the

@@ -13,6 +13,7 @@
 mod system;
 
 use std::io;
+use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use tokio::io::AsyncReadExt;
 use tokio::process::Child;
 use tokio::time::timeout;
 use tribunal_adapter::process_group::new_process_group;
+use tribunal_adapter::secrets;
 use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::first_lines;
 
@@ -68,11 +70,13 @@ pub fn add_flags(words: &mut Vec<String>, flags: impl IntoIterator<Item = String
     words.splice(end..end, flags);
 }
 
-/// Runs this program with `words`, which do not include its name. The child is asked to end after
+/// Runs this program with `words`, which do not include its name, and with further `variables`.
+/// The child is asked to end after
 /// `limit`, when `stop` returns, or when this process ends. An inherited `stderr` shows the child's
 /// progress; a piped one explains a missing report.
 pub async fn run(
     words: &[String],
+    variables: &[(&str, &Path)],
     limit: Duration,
     stop: impl Future<Output = ()>,
     stderr: Stdio,
@@ -83,6 +87,9 @@ pub async fn run(
     let mut command = tokio::process::Command::new(program);
     command
         .args(words)
+        .envs(variables.iter().copied())
+        // The child may repeat a run, whose folder has only the names of secrets.
+        .envs(secrets::variables())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(stderr)

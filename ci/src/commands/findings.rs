@@ -186,7 +186,13 @@ impl Finding {
             let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             item.command = format!("tribunal {line}");
             words.extend(["--out".to_owned(), args.out.to_string_lossy().into_owned()]);
-            let running = child::run(&words, RUN_TIMEOUT, std::future::pending(), Stdio::piped());
+            let running = child::run(
+                &words,
+                &[],
+                RUN_TIMEOUT,
+                std::future::pending(),
+                Stdio::piped(),
+            );
             let finished = block_on(running)??;
             item.seconds = began.elapsed().as_secs_f64();
             let verdict = finished.report.verdict.unwrap_or(Conclusion::Unknown);

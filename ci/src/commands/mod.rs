@@ -33,6 +33,7 @@ mod flag_tests;
 mod help;
 mod images;
 mod input;
+mod killed_runs;
 mod list;
 mod maelstrom;
 mod merge;

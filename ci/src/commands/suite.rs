@@ -38,6 +38,7 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tokio::task::JoinSet;
+use tokio::time::sleep_until;
 use tribunal_campaign::block_on;
 use tribunal_plan::folder::create_error;
 use tribunal_report::junit;
@@ -174,12 +175,10 @@ pub fn run(
         .map_err(|error| create_error(&args.out, &error))?;
     check_outputs_are_writable(&entries, &args)?;
 
-    // `part` keeps the result file up to date while the entries run.
-    let mut part = SuitePart::begin(result_file, &entries, &args)?;
     let compared = args.compare.then_some(&baseline);
     let left_out = unfiltered_count - entries.len();
-    let running = run_all(entries, left_out, &args, compared, &mut part, format);
-    let items = block_on(running)??;
+    let running = run_all(entries, left_out, &args, compared, result_file, format);
+    let (items, mut part) = block_on(running)??;
 
     // If one of these writes fails, report that last, after the results.
     let saved = save(&items, &mut part, &args, validate, began.elapsed());
@@ -274,17 +273,19 @@ fn empty_result(text_to_digest: String, entry_count: usize, args: &SuiteArgs) ->
     }
 }
 
-/// Runs the entries, up to `--jobs` at a time, and then shrinks failures if requested.
+/// Runs the entries, up to `--jobs` at a time, and then shrinks failures if requested. Also returns
+/// the part, which has kept `result_file` up to date.
 async fn run_all(
     entries: Vec<SuiteEntry>,
     left_out: usize,
     args: &SuiteArgs,
     compared: Option<&Baseline>,
-    part: &mut SuitePart,
+    result_file: ShardResult,
     format: OutputFormat,
-) -> anyhow::Result<Vec<EntryResult>> {
+) -> anyhow::Result<(Vec<EntryResult>, SuitePart)> {
     // The empty text is the advice that a second Ctrl-C would print.
     let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
+    let mut part = SuitePart::begin(result_file, &entries, args, &interrupt).await?;
     eprintln!("{}", show::start_line(entries.len(), left_out));
     // A restarted shard keeps the entries that it has already decided.
     let mut items = std::mem::take(&mut part.taken_over);
@@ -298,6 +299,7 @@ async fn run_all(
     waiting.retain(|(place, _)| items.iter().all(|it| it.place != *place));
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();
+    let mut has_unsaved_results = false;
     // Start an entry whenever a job is free; otherwise wait for one to end.
     loop {
         let may_begin = !interrupt.is_set() && args.max_fail.is_none_or(|most| failed < most);
@@ -306,13 +308,26 @@ async fn run_all(
             && let Some((index, entry)) = waiting.pop_front()
         {
             let (args, interrupt) = (Arc::clone(&shared), interrupt.clone());
-            running.spawn(async move { runner::run(index, &entry, &args, &interrupt).await });
+            let pending = part.add_pending_runs(index, &entry)?;
+            running.spawn(async move {
+                let item = runner::run(index, &entry, &args, pending.as_ref(), &interrupt).await;
+                (item, pending)
+            });
             continue;
         }
-        let Some(done) = running.join_next().await else {
+        let done = tokio::select! {
+            done = running.join_next() => done,
+            () = sleep_until(part.next_save.into()), if has_unsaved_results => {
+                part.save_so_far(&items)?;
+                has_unsaved_results = false;
+                continue;
+            }
+        };
+        let Some(done) = done else {
             break;
         };
-        let mut item = done.context("an entry panicked")??;
+        let (item, pending) = done.context("an entry panicked")?;
+        let mut item = item?;
         // An entry that has passed can still fail by differing from the baseline. `changed` holds
         // those differences.
         if let Some(baseline) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
@@ -320,11 +335,22 @@ async fn run_all(
             item.changed = comparison.failures;
             item.notes = comparison.notes;
         }
-        failed += u32::from(item.conclusion() == Conclusion::Invalid);
+        let has_failed = item.conclusion() == Conclusion::Invalid;
+        failed += u32::from(has_failed);
         show::print_result(&item, format);
         items.push(item);
-        part.save_so_far(&items)?;
+
+        // A failure is saved at once. Other results can wait, since a restart would repeat them.
+        if has_failed {
+            part.save_so_far(&items)?;
+        }
+        has_unsaved_results = !has_failed;
+        if let Some(pending) = pending {
+            pending.remove();
+        }
     }
+    part.save_so_far(&items)?;
+
     // The entries that `--max-fail` or an interrupt kept from starting.
     items.extend(waiting.iter().map(|(index, entry)| EntryResult {
         place: *index,
@@ -337,5 +363,5 @@ async fn run_all(
     if let Some(limit) = args.shrink {
         shrink::shrink_all(&mut items, limit, &args.out, &interrupt).await;
     }
-    Ok(items)
+    Ok((items, part))
 }

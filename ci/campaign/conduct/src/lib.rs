@@ -24,7 +24,7 @@
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after the heal |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
-//! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | the observers that run during these phases |
+//! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`], [`sightings`] | the observers that run during these phases |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]
@@ -60,6 +60,7 @@ mod scenarios;
 pub mod settling;
 mod shard_writes;
 mod shares;
+pub mod sightings;
 #[cfg(test)]
 mod testing;
 

@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use serde::{Deserialize, Deserializer};
-use tribunal_adapter::{node_names, toml_fields};
+use tribunal_adapter::{node_names, secrets, toml_fields};
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
+use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, SIGHTING, VERDICT};
 use tribunal_report::run::{RunNote, RunReport};
 use tribunal_report::saved::or_default;
 use tribunal_scripts::Script;
@@ -146,7 +146,15 @@ impl RunFolder {
     pub fn save_verdict(&self, report: &mut RunReport) {
         let text = serde_json::to_string(report).map_err(anyhow::Error::from);
         let path = self.absolute.join(VERDICT);
-        if let Err(error) = text.and_then(|text| write(&path, &(pretty(&text) + "\n"))) {
+        let saved = text.and_then(|text| write(&path, &(pretty(&text) + "\n")));
+        // The HTML report comes next, and quotes the logs.
+        secrets::files::hide_in(&self.absolute);
+
+        if saved.is_ok() {
+            // Most runs have seen no violation, and so lack this file.
+            let _ = fs::remove_file(self.absolute.join(SIGHTING));
+        }
+        if let Err(error) = saved {
             let why = format!("the verdict could not be saved: {error:#}");
             let note = RunNote::Telling(why.clone());
             // The verdict may be saved more than once, so add the note only once.
@@ -197,6 +205,13 @@ impl RunFolder {
 
     pub fn node(&self, node: u8) -> PathBuf {
         node_folder(&self.absolute, node)
+    }
+}
+
+impl Drop for RunFolder {
+    /// Removes secrets however the command ends, also without a verdict.
+    fn drop(&mut self) {
+        secrets::files::hide_in(&self.absolute);
     }
 }
 
@@ -280,6 +295,8 @@ pub struct CampaignOutline {
     /// The settings of the system, as `NAME=VALUE`.
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
+    #[serde(rename = "beyond-contract")]
+    pub is_beyond_contract: bool,
     // The isolation level or the consistency model against which the run was checked.
     level: Option<String>,
     spec: Option<String>,

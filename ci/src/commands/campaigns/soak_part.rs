@@ -12,18 +12,22 @@
 //! A shard that is restarted keeps its results and continues with its next seeds. It runs for the
 //! rest of its time, or for the full time again if it had finished.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tribunal_adapter::secrets::mask_word;
 use tribunal_plan::{Plan, UserOptions};
+use tribunal_report::part_lock::PartLock;
+use tribunal_report::pending_runs::PendingRuns;
 use tribunal_report::shard::ShardResult;
-use tribunal_report::summary::Summary;
+use tribunal_report::summary::{ResultRow, Summary, system_label};
+use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::shell_path;
-use tribunal_terminal::units::format_utc;
+use tribunal_terminal::units::{format_utc, unix_ms};
 
 use super::SoakArgs;
+use crate::commands::killed_runs;
 
 /// The flags that differ between the shards of one soak, or that only concern its output. Each
 /// takes a value.
@@ -33,7 +37,7 @@ const UNSHARED_FLAGS: [&str; 4] = ["--shard", "--out", "-o", "--format"];
 pub struct SoakPart {
     /// The fields that identify the soak and the shard. `()` stands in for the summary.
     head: ShardResult<()>,
-    folder: PathBuf,
+    lock: PartLock,
     /// The number of runs before the shard was restarted.
     pub runs_before: usize,
     /// The time limit of this invocation.
@@ -49,7 +53,11 @@ struct SoakProgress {
 
 impl SoakPart {
     /// Begins a shard. If it is being restarted, also returns its earlier results.
-    pub fn begin(plan: &Plan, args: &SoakArgs) -> anyhow::Result<(SoakPart, Option<Summary>)> {
+    pub async fn begin(
+        plan: &Plan,
+        args: &SoakArgs,
+        interrupt: &Interrupt,
+    ) -> anyhow::Result<(SoakPart, Option<Summary>)> {
         let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
         let (system, seed) = (&plan.system.info.name, plan.seed);
         let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
@@ -57,8 +65,8 @@ impl SoakPart {
         // Identify the soak by the options as typed, and not by `plan`. A plan also holds the kind
         // of network that this host allows, so two shards of one soak could get different digests.
         let typed = args.common.options()?;
-        let mut words =
-            shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
+        let words = std::env::args_os().map(|it| mask_word(&it.to_string_lossy()).into_owned());
+        let mut words = shared_words(words);
         // Add the seed that was chosen, so that the words repeat this soak.
         if typed.seed.is_none() {
             words.insert(1, format!("--seed={seed}"));
@@ -70,25 +78,27 @@ impl SoakPart {
         // Two flags of `soak` itself are not among the options, but define the soak too.
         let text_to_digest = format!("{options:?} {} {}", args.limit, args.swarm);
 
+        let head = ShardResult {
+            words,
+            ..ShardResult::new(of, text_to_digest, args.shard, ())
+        };
         let mut part = SoakPart {
-            head: ShardResult {
-                words,
-                ..ShardResult::new(of, text_to_digest, args.shard, ())
-            },
-            folder: args.common.out.clone(),
+            lock: head.lock_in(&args.common.out)?,
+            head,
             runs_before: 0,
             limit: args.limit.0,
         };
         let mut earlier = None;
         if args.shard.is_some() {
-            earlier = part.head.read_earlier(&part.folder)?;
+            killed_runs::check(&part.lock, interrupt).await?;
+            earlier = part.head.read_earlier(&part.lock)?;
         }
         let results = earlier.map(|it| part.resume_from(it));
         Ok((part, results))
     }
 
     /// Resumes from the shard's earlier result file, and returns the summary in it.
-    fn resume_from(&mut self, earlier: ShardResult) -> Summary {
+    fn resume_from(&mut self, mut earlier: ShardResult) -> Summary {
         self.head.began_unix_ms = earlier.began_unix_ms;
         self.runs_before = earlier.summary.verdicts.total() as usize;
         if let Some(SoakProgress { runs, seconds_left }) = earlier.read_progress() {
@@ -97,11 +107,14 @@ impl SoakPart {
                 self.limit = Duration::from_secs(seconds_left);
             }
         }
+        for group in std::mem::take(&mut earlier.earlier_violations) {
+            earlier.summary.add_group(group);
+        }
         eprintln!(
             "note: this part began at {}, and goes on after {}; to begin anew, remove {}",
             format_utc(earlier.began_unix_ms),
             earlier.summary.verdicts,
-            shell_path(&self.head.file_in(&self.folder))
+            shell_path(self.lock.part_file())
         );
 
         Summary {
@@ -112,7 +125,21 @@ impl SoakPart {
         }
     }
 
-    /// Saves the results. `runs` counts the runs of all invocations, and `passed` is the time of
+    /// Notes that a run of this plan is about to begin in this process.
+    pub fn add_pending_run(&self, plan: &Plan) -> anyhow::Result<PendingRuns> {
+        let system = system_label(plan.system.name(), plan.system.bug.as_deref());
+        let row = ResultRow {
+            seed: Some(plan.seed),
+            began_unix_ms: unix_ms(),
+            ..ResultRow::default()
+        };
+        // A soak has one run at a time, and so one list.
+        let pending = PendingRuns::create(&self.lock, 0, system, row)?;
+        pending.receive_own_runs();
+        Ok(pending)
+    }
+
+    /// Saves the results, which must include those of the pending run. `runs` counts the runs of all invocations, and `passed` is the time of
     /// this one.
     pub fn save(
         &self,
@@ -140,7 +167,7 @@ impl SoakPart {
                 results,
             )
         };
-        part.save(&self.folder)
+        part.save_and_settle(&self.lock)
     }
 }
 

@@ -8,6 +8,7 @@
 
 use std::path::PathBuf;
 
+use tribunal_report::part_lock::PartLock;
 use tribunal_report::shard::ShardResult;
 use tribunal_report::summary::{FailureGroup, ResultRow, Summary, system_label};
 use tribunal_search::Report;
@@ -32,6 +33,7 @@ pub struct Part<'a> {
     command: &'a CheckCommand,
     /// The result that was saved when the part began.
     begun: ShardResult,
+    lock: PartLock,
     journal_file: PathBuf,
 }
 
@@ -41,14 +43,15 @@ impl<'a> Part<'a> {
         let (Some(shard), command) = (&request.shard, &request.command) else {
             return Ok(None);
         };
-        let begun = initial_result(command, shard)?;
-        begun.save(&shard.out)?;
+        let (begun, lock) = initial_result(command, shard)?;
+        begun.save_and_settle(&lock)?;
 
-        let journal_file = begun.file_in(&shard.out).with_extension("searches");
+        let journal_file = lock.part_file().with_extension("searches");
         Ok(Some(Part {
             shard,
             command,
             begun,
+            lock,
             journal_file,
         }))
     }
@@ -69,7 +72,7 @@ impl<'a> Part<'a> {
         let Shard {
             number, count, out, ..
         } = self.shard;
-        final_result(self.begun, self.command, results).save(out)?;
+        final_result(self.begun, self.command, results).save(&self.lock)?;
 
         let seeds = &results.seeds;
         let is_cut_short =
@@ -85,8 +88,11 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Returns the result of a part that has just begun.
-fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
+/// Returns the result of a part that has just begun, and its lock.
+fn initial_result(
+    command: &CheckCommand,
+    shard: &Shard,
+) -> anyhow::Result<(ShardResult, PartLock)> {
     // The empty name selects the whole check, not one of its searches.
     let command = command.line("");
     let arguments = command.strip_prefix(&program::name()).unwrap_or(&command);
@@ -105,16 +111,18 @@ fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<Shard
         )
     };
 
+    let lock = result.lock_in(&shard.out)?;
+
     // The table starts empty: a check resumes from its journal, and writes all rows again. But an
     // earlier violation might not be found again, so it goes into a separate list for `merge`.
-    if let Some(earlier) = result.read_earlier(&shard.out)? {
+    if let Some(earlier) = result.read_earlier(&lock)? {
         let is_in_new_table = |_: &ResultRow| false;
         result.keep_violations_of(earlier, is_in_new_table);
     }
-    if let Some(note) = result.describe_earlier_violations(&shard.out) {
+    if let Some(note) = result.describe_earlier_violations(&lock) {
         eprintln!("note: {note}");
     }
-    Ok(result)
+    Ok((result, lock))
 }
 
 /// Completes the part's result. Its table gets these rows:

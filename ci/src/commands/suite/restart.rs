@@ -9,24 +9,37 @@
 //! that verdict was the expected one: valid if the entry passed, and invalid if it failed.
 
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tribunal_report::part_lock::PartLock;
+use tribunal_report::pending_runs::PendingRuns;
 use tribunal_report::shard::ShardResult;
-use tribunal_report::summary::Summary;
+use tribunal_report::summary::{FailureGroup, Summary};
 use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::units::{format_utc, plural};
 
 use super::SuiteArgs;
 use super::file::SuiteEntry;
 use super::runner::{Ending, EntryResult, SeedsMet};
+use crate::commands::killed_runs;
+
+/// The pause after a save, as a multiple of its time. Each save writes all results, so a suite of
+/// many quick entries would otherwise spend most of its time there.
+const PAUSE_PER_SAVE: u32 = 20;
+
+/// The longest pause. A restart repeats the entries that have passed in it.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 pub struct SuitePart {
     result: ShardResult,
-    folder: PathBuf,
+    lock: PartLock,
     began: Instant,
+    /// The earliest time for saving results that have no failure.
+    pub next_save: Instant,
     /// The time that earlier starts have spent.
     seconds_before: f64,
     is_interrupted: bool,
@@ -57,27 +70,51 @@ struct DecidedEntry {
 impl SuitePart {
     /// Begins the part with these `entries`, and takes over its earlier results if it is being
     /// restarted.
-    pub fn begin(
+    pub async fn begin(
         empty: ShardResult,
         entries: &[SuiteEntry],
         args: &SuiteArgs,
+        interrupt: &Interrupt,
     ) -> anyhow::Result<SuitePart> {
         let mut part = SuitePart {
+            lock: empty.lock_in(&args.out)?,
             result: empty,
-            folder: args.out.clone(),
             began: Instant::now(),
+            next_save: Instant::now(),
             seconds_before: 0.0,
             is_interrupted: false,
             taken_over: Vec::new(),
         };
-        if args.shard.is_some()
-            && let Some(earlier) = part.result.read_earlier(&args.out)?
-        {
-            part.go_on_from(earlier, entries, args.save_baseline);
+        if args.shard.is_some() {
+            killed_runs::check(&part.lock, interrupt).await?;
+            if let Some(earlier) = part.result.read_earlier(&part.lock)? {
+                part.go_on_from(earlier, entries, args.save_baseline);
+            }
         }
 
-        part.save_so_far(&part.taken_over.clone())?;
+        let taken_over = part.taken_over.clone();
+        part.set_progress(&taken_over);
+        part.set_results(&taken_over);
+        part.result.save_and_settle(&part.lock)?;
         Ok(part)
+    }
+
+    /// Notes that an entry is about to run, if a single violation would fail it.
+    pub fn add_pending_runs(
+        &self,
+        place: usize,
+        entry: &SuiteEntry,
+    ) -> anyhow::Result<Option<PendingRuns>> {
+        let seeds = entry.seeds.as_ref().map_or(1, |seeds| seeds.0.len());
+        let tolerates_failures = entry.at_least.is_some_and(|needed| needed < seeds);
+        if entry.expected == Conclusion::Invalid || tolerates_failures {
+            return Ok(None);
+        }
+
+        let FailureGroup {
+            system, mut runs, ..
+        } = EntryResult::not_run(entry).to_group();
+        PendingRuns::create(&self.lock, place, system, runs.remove(0)).map(Some)
     }
 
     /// Resumes from the file of an earlier start.
@@ -102,7 +139,7 @@ impl SuitePart {
                 "note: this part began at {}, and goes on after {}; to begin anew, remove {}",
                 format_utc(earlier.began_unix_ms),
                 plural(self.taken_over.len() as u64, "result"),
-                shell_path(&self.result.file_in(&self.folder))
+                shell_path(self.lock.part_file())
             );
         }
 
@@ -115,15 +152,24 @@ impl SuitePart {
         };
         self.result
             .keep_violations_of(earlier, |row| is_taken_over(&row.name));
-        if let Some(note) = self.result.describe_earlier_violations(&self.folder) {
+        if let Some(note) = self.result.describe_earlier_violations(&self.lock) {
             eprintln!("note: {note}");
         }
     }
 
     /// Saves these results, and as `progress` those of them that a restart may take over.
     pub fn save_so_far(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
+        let began = Instant::now();
+        self.set_progress(results);
+        self.set_results(results);
+        self.result.save(&self.lock)?;
+
+        self.next_save = Instant::now() + (began.elapsed() * PAUSE_PER_SAVE).min(PAUSE_MAX);
+        Ok(())
+    }
+
+    fn set_progress(&mut self, results: &[EntryResult]) {
         self.result.progress = json!(Vec::from_iter(results.iter().filter_map(DecidedEntry::of)));
-        self.save(results)
     }
 
     /// Records that a signal has stopped the entries.
@@ -138,10 +184,11 @@ impl SuitePart {
         if !self.is_interrupted {
             self.result.progress = serde_json::Value::Null;
         }
-        self.save(results)
+        self.set_results(results);
+        self.result.save(&self.lock)
     }
 
-    fn save(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
+    fn set_results(&mut self, results: &[EntryResult]) {
         let mut summary = Summary::default();
         for result in results {
             summary.add_group(result.to_group());
@@ -150,7 +197,6 @@ impl SuitePart {
         self.result.seconds = self.seconds_before + self.began.elapsed().as_secs_f64();
         self.result.valid = summary.valid.clone();
         self.result.summary = summary;
-        self.result.save(&self.folder)
     }
 }
 

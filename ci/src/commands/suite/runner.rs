@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use tribunal_plan::folder;
 use tribunal_report::files::CAMPAIGN;
+use tribunal_report::pending_runs::{self, PendingRuns};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::Interrupt;
 
@@ -28,10 +29,12 @@ use super::{KeepRuns, SuiteArgs};
 use crate::commands::child::{self, ChildOutput};
 
 /// Runs the seeds of an entry. `index` is its position among the entries that this suite runs.
+/// Its runs add themselves to `pending`.
 pub async fn run(
     index: usize,
     entry: &SuiteEntry,
     args: &SuiteArgs,
+    pending: Option<&PendingRuns>,
     interrupt: &Interrupt,
 ) -> anyhow::Result<EntryResult> {
     let began = Instant::now();
@@ -54,7 +57,7 @@ pub async fn run(
         let command = command_line(&words);
 
         add_out_folder(&mut words, &args.out);
-        let output = run_retrying(&words, entry, interrupt).await?;
+        let output = run_retrying(&words, entry, pending, interrupt).await?;
         results.add(command, &output, interrupt.is_set());
     }
 
@@ -247,12 +250,19 @@ fn run_to_shrink(result: &EntryResult, quickest: Option<PathBuf>) -> Option<Path
 async fn run_retrying(
     words: &[String],
     entry: &SuiteEntry,
+    pending: Option<&PendingRuns>,
     interrupt: &Interrupt,
 ) -> anyhow::Result<ChildOutput> {
+    let variables = Vec::from_iter(pending.map(|list| (pending_runs::VARIABLE, list.file())));
     let mut retries = 0;
     loop {
         let mut stop = interrupt.clone();
-        let output = child::run(words, entry.timeout.0, stop.wait(), Stdio::piped()).await?;
+        let limit = entry.timeout.0;
+        let mut output = child::run(words, &variables, limit, stop.wait(), Stdio::piped()).await?;
+        if let Some(pending) = pending.filter(|_| output.report.verdict.is_none()) {
+            add_seen_violation(&mut output, pending);
+        }
+
         let is_unknown = matches!(output.report.verdict, None | Some(Conclusion::Unknown));
         let is_error = output.report.error.is_some();
         if !is_unknown || is_error || retries >= entry.retries || interrupt.is_set() {
@@ -260,6 +270,22 @@ async fn run_retrying(
         }
         retries += 1;
     }
+}
+
+/// Makes a command without a verdict invalid, if it saw a violation before its time limit or its
+/// error.
+fn add_seen_violation(output: &mut ChildOutput, pending: &PendingRuns) {
+    let certain = pending
+        .violation()
+        .filter(|it| it.verdict == Conclusion::Invalid);
+    let Some(row) = certain.and_then(|mut group| group.runs.pop()) else {
+        return;
+    };
+
+    let ending = output.explain().unwrap_or_default();
+    output.failure = Some(format!("{}\nthen: {ending}", row.why));
+    output.report.verdict = Some(Conclusion::Invalid);
+    output.report.run = Some(row.run);
 }
 
 #[cfg(test)]

@@ -146,7 +146,7 @@ async fn shrink_run(run: &Path, limit: Time, interrupt: &Interrupt) -> ShrinkOut
     let words = ["shrink", &folder, "--time-limit", &time].map(str::to_owned);
     let mut asked = interrupt.clone();
     let limit = limit.0.saturating_add(EXIT_GRACE);
-    match child::run(&words, limit, asked.wait(), Stdio::inherit()).await {
+    match child::run(&words, &[], limit, asked.wait(), Stdio::inherit()).await {
         Ok(output) => ShrinkOutcome::new(output, run),
         Err(error) => ShrinkOutcome::unknown(format!("{error:#}"), run),
     }

@@ -79,6 +79,8 @@ struct RestartState {
     first_start_exits: Vec<ExitEvent>,
     /// The nodes that the harness does not restart any more.
     given_up: BTreeSet<Node>,
+    /// The first final exit that no signal from outside has caused.
+    first_crash: Option<ExitEvent>,
     /// The time of each node's last exit under a fault that may have taken its peers away.
     exits_without_peers: BTreeMap<Node, Instant>,
     /// The time of each node's last call of `allow_late_exit`, until the node exits.
@@ -255,9 +257,17 @@ impl Restarts {
     }
 
     fn give_up(&self, event: ExitEvent, final_exits: &UnboundedSender<ExitEvent>) {
-        self.state.lock().given_up.insert(event.node);
+        let mut state = self.state.lock();
+        state.given_up.insert(event.node);
+        if !event.exit.from_outside() {
+            state.first_crash.get_or_insert_with(|| event.clone());
+        }
         // If the receiver is gone, the run is over.
         let _ = final_exits.send(event);
+    }
+
+    pub fn first_crash(&self) -> Option<ExitEvent> {
+        self.state.lock().first_crash.clone()
     }
 
     /// Returns the exits with an error after which a node was restarted.

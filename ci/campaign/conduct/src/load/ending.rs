@@ -23,7 +23,7 @@ use crate::scenarios::LiveStage;
 use crate::scenarios::journal::FaultJournal;
 use crate::scenarios::supply::LoadSupply;
 use crate::scenarios::tally::ScenarioTally;
-use crate::{Conductor, flood};
+use crate::{Conductor, flood, sightings};
 
 /// The reason why the load has ended.
 enum LoadEnd {
@@ -101,6 +101,9 @@ impl Conductor<'_> {
         // the load in which the cluster served. It shows whether the load tested enough, and is
         // left out if a failure ended the load.
         let has_failed = course.has_failed_round || course.breakdown.is_some();
+        if has_failed {
+            sightings::save_suspicion(self.folder, "the system has failed a check after a round");
+        }
         if matches!(end, LoadEnd::AfterRounds | LoadEnd::Interrupted) && !has_failed {
             // If the last round took a minority down, the supply has measured the uptime before it.
             course.uptime = supply.uptime.take().or_else(|| Some(load.uptime()));

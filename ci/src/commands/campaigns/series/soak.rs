@@ -13,7 +13,8 @@
 //! | was *cut* short by the soak's time limit | is listed apart |
 //! | was interrupted by a signal, and found no violation | is dropped |
 //! | did not start, perhaps because of the harness | is dropped (`excuse_failed_start`) |
-//! | ended with an error of the harness | is dropped, or ends the soak (`count_error`) |
+//! | saw a violation, and then ended with an error or was killed | counts |
+//! | ended with any other error of the harness | is dropped, or ends the soak (`count_error`) |
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +25,7 @@ use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_plan::{Plan, folder};
 use tribunal_report::files::LATEST;
 use tribunal_report::run::RunReport;
-use tribunal_report::summary::Summary;
+use tribunal_report::summary::{FailureGroup, Summary};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
 use tribunal_terminal::output::CliOutput;
@@ -47,7 +48,7 @@ pub async fn soak(
     args: &SoakArgs,
     interrupt: Interrupt,
 ) -> anyhow::Result<CliOutput<RunSeries>> {
-    let mut soak = Soak::begin(plan, args, interrupt)?;
+    let mut soak = Soak::begin(plan, args, interrupt).await?;
     soak.announce();
     let is_complete = false;
     soak.save_progress(is_complete)?;
@@ -56,6 +57,7 @@ pub async fn soak(
     let mut printed = soak.began;
     loop {
         let chosen = soak.choose_run();
+        let pending = soak.shard_file.add_pending_run(&chosen.plan)?;
         let run_began = Instant::now();
         let ended = soak.execute(&chosen, run_began).await;
         if let Some(excuse) = soak.excuse_failed_start(&chosen, &ended) {
@@ -65,7 +67,10 @@ pub async fn soak(
 
         match ended {
             Ok(report) => soak.count_report(&chosen, &report, run_began.elapsed())?,
-            Err(error) => soak.count_error(&chosen, error, run_began.elapsed())?,
+            Err(error) => match pending.violation() {
+                Some(violation) => soak.count_violation(violation, &error),
+                None => soak.count_error(&chosen, error, run_began.elapsed())?,
+            },
         }
         soak.save_progress(is_complete)?;
         soak.series.save()?;
@@ -103,9 +108,13 @@ struct Soak<'a> {
 }
 
 impl<'a> Soak<'a> {
-    fn begin(plan: &'a Plan, args: &'a SoakArgs, interrupt: Interrupt) -> anyhow::Result<Self> {
+    async fn begin(
+        plan: &'a Plan,
+        args: &'a SoakArgs,
+        interrupt: Interrupt,
+    ) -> anyhow::Result<Self> {
         let out = &args.common.out;
-        let (shard_file, earlier) = SoakPart::begin(plan, args)?;
+        let (shard_file, earlier) = SoakPart::begin(plan, args, &interrupt).await?;
         let mut steering = None;
         if args.swarm {
             let swarm = Swarm::new(args.common.options()?, plan.clone())?;
@@ -271,6 +280,13 @@ impl<'a> Soak<'a> {
         self.series.add_choices(choices, &chosen.plan, report)?;
         self.series.add_run(report, choices, soak_time, self.args);
         Ok(())
+    }
+
+    /// Counts a run that ended with an error after it had seen a violation.
+    fn count_violation(&mut self, violation: FailureGroup, error: &anyhow::Error) {
+        let row = &violation.runs[0];
+        eprintln!("{}: {}; then: {error:#}", row.title(), row.why);
+        self.summary_mut().add_group(violation);
     }
 
     /// Counts a run that ended without a verdict. Returns the error if it must end the soak.
