@@ -36,7 +36,7 @@ use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::purpose::Purpose;
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::start::ClusterStart;
-use tribunal_cluster::{net_choice, open_adapter, readiness, tested_program};
+use tribunal_cluster::{NetUse, open_adapter, prepare_machine, readiness, tested_program};
 use tribunal_conduct::own_tests::OwnTests;
 use tribunal_conduct::printed_states;
 use tribunal_judge::notes;
@@ -101,8 +101,7 @@ pub fn run(
     plan: Plan,
     mut on_step: impl FnMut(AdapterStep) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    let leave_running = false;
-    let plan = net_choice::enter_namespace(plan, leave_running)?;
+    let plan = prepare_machine(plan, NetUse::Run)?;
     let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
     let folder = RunFolder::create(&out, &plan)?;
 
@@ -146,7 +145,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     if let Some(tests) = tests {
         let tests = OwnTests::new(tests, plan, &cluster.run)?;
         tokio::select! {
-            tried = tests.try_on(&mut running) => tried?,
+            tried = cluster.unless_exposed(tests.try_on(&mut running)) => tried?,
             () = interrupt.wait() => refuse!("interrupted before the tests were done"),
         }
         let about = "those that are repeated under faults pass without them";
@@ -156,7 +155,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     // No node may exit by itself during these steps. If a step fails and a node has exited, report
     // the exit, which explains the failure better than the step's own error.
     let unexpected_exit = tokio::select! {
-        done = check_running_cluster(plan, folder, cluster, report) => match (done, running.exits.try_recv()) {
+        done = cluster.unless_exposed(check_running_cluster(plan, folder, cluster, report)) => match (done, running.exits.try_recv()) {
             (Err(_), Ok(event)) => Some(event),
             (done, _) => done.map(|()| None)?,
         },

@@ -44,6 +44,7 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
 use tribunal_adapter::stack::Duty;
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 use tribunal_plan::UserOptions;
 use tribunal_plan::folder::{BY_CRASHES, RunFolder};
@@ -57,7 +58,7 @@ pub use self::replay::replay;
 pub use self::report::CrashReport;
 use self::search::{Search, SearchTimes};
 pub use self::setup::check_support;
-use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
+use self::setup::{CrashSetup, TimeBudget, resolve};
 use self::status::StatusLine;
 use self::trial::{TrialCluster, TrialDisk};
 
@@ -121,7 +122,7 @@ pub fn run(
     // has all nodes of the manifest.
     let (plan, whole_cluster) = resolve(options)?;
     targets::check_names(&plan.system, &search_options.targets)?;
-    let plan = enter_network(plan)?;
+    let plan = prepare_machine(plan, NetUse::Crashes)?;
     // A *private machine* gives a cluster's thread its own mounts and boot id. That needs a user
     // namespace, which a process can only enter while it has one thread. So ask for it now.
     let rights = PrivateMachine::obtain_rights();

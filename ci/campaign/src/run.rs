@@ -189,17 +189,19 @@ async fn run_once(
             &folder,
             &live_checker,
         )?;
-        match socket.zip(announce) {
-            Some((socket, announce)) => {
-                conductor
-                    .run_on_demand(socket, announce, &mut interrupt)
-                    .await?;
+        let phases = async {
+            match socket.zip(announce) {
+                Some((socket, announce)) => {
+                    let on_demand = conductor.run_on_demand(socket, announce, &mut interrupt);
+                    on_demand.await
+                }
+                None => tokio::select! {
+                    done = conductor.run_phases(&mut interrupt) => done,
+                    never = sightings::watch(plan, &live, &live_checker, &folder) => match never {},
+                },
             }
-            None => tokio::select! {
-                done = conductor.run_phases(&mut interrupt) => done?,
-                never = sightings::watch(plan, &live, &live_checker, &folder) => match never {},
-            },
-        }
+        };
+        live.unless_exposed(Box::pin(phases)).await?;
 
         // If all nodes hang in a run without faults, the run is its own control (see step 4): do
         // they recover once the clients stop? No control is made for remote nodes, or nodes that

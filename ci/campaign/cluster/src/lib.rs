@@ -60,6 +60,7 @@ use tribunal_plan::Plan;
 use tribunal_runtime::systems::Tuning;
 
 pub use self::lifecycle::readiness;
+pub use self::net_choice::NetUse;
 
 /// Prepares the system's adapter, and starts the programs of its workload.
 pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
@@ -74,12 +75,10 @@ pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
         .start_for(plan.load.workload, system.bug.as_deref(), tuning)
 }
 
-/// Obtains the limit on open files and the network that a plan needs. Call it before this process
-/// has threads. It may continue the program in a namespace, and then never returns.
-///
-/// `leave_running` is the flag `--leave-running`. It rules out a virtual network, on which other
-/// programs could not reach the nodes.
-pub fn prepare_machine(plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+/// Obtains the limit on open files and the network that a plan needs. Every command calls this
+/// before it starts a cluster, and before this process has threads. It may continue the program in
+/// a namespace, and then never returns.
+pub fn prepare_machine(plan: Plan, net_use: NetUse) -> anyhow::Result<Plan> {
     fd_limit::raise(&plan.system, &plan.load)?;
-    net_choice::enter_namespace(plan, leave_running)
+    net_choice::enter_network(plan, net_use)
 }

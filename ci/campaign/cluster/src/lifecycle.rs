@@ -7,6 +7,7 @@
 //! | `start_watch`, `fixed_ports` | find out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
 //! | [`side_services`] | containers that may never get ready, or may exit, without failing the start |
+//! | `exposure` | stops nodes that other hosts can reach |
 //! | `lifetimes` | whether a node without a probe is ready |
 //!
 //! This module treats every system as a `Stack`: a list of services. A manifest with `[node]`, or a
@@ -17,6 +18,7 @@
 //! Most methods are on `LiveCluster`, the handle on the running nodes. Its field `host` controls
 //! their processes and disks, and `run.system` is the adapter that probes them.
 
+pub(crate) mod exposure;
 mod fixed_ports;
 mod lifetimes;
 pub mod order;
@@ -43,6 +45,7 @@ use tribunal_nemesis::process::{
 use tribunal_nemesis::{Cluster, Node};
 use tribunal_plan::Plan;
 
+use self::exposure::Exposure;
 use self::lifetimes::Lifetimes;
 use self::restarts::Restarts;
 use crate::commands;
@@ -66,6 +69,7 @@ pub struct Lifecycle {
     late_nodes: Vec<Node>,
     lifetimes: Lifetimes,
     restarts: Restarts,
+    exposure: Exposure,
 }
 
 /// The supervisor of the nodes' processes on this host, and how it starts each node.
@@ -88,6 +92,7 @@ impl Lifecycle {
             late_nodes: plan.late_nodes(),
             lifetimes: Lifetimes::new(&system.info),
             restarts: Restarts::new(system),
+            exposure: Exposure::default(),
         }
     }
 

@@ -27,6 +27,10 @@
 //! For a virtual network, this program starts itself again, with the same arguments, inside new
 //! namespaces. That *inner process* passes through this file again and performs the run. The outer
 //! process only waits for it.
+//!
+//! Proxies and the router use loopback addresses. A server may listen on all addresses anyway, so
+//! they get a *private loopback*: a network namespace with no other device. Where that is
+//! impossible, `lifecycle::exposure` watches the nodes.
 
 use anyhow::Context;
 use tribunal_containers::Session;
@@ -39,20 +43,35 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_plan::types::NetKind;
 use tribunal_terminal::exit::usage;
 
-/// Chooses the network of a run, and returns the run's plan with the choice in `system.net`. If the
-/// choice is a virtual network, this returns only in the inner process, and the outer process exits
-/// with the inner one's code.
+/// The use that a command makes of its nodes' network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetUse {
+    /// Only the harness and the programs that it starts reach the nodes, and faults may cut links.
+    Run,
+    /// `--leave-running`: other programs must reach the nodes, which rules out a private network.
+    LeftRunning,
+    /// `tribunal crashes`, which cuts no link. It prefers loopback addresses, because nodes save
+    /// their addresses, and a kept disk must also work without the harness.
+    Crashes,
+}
+
+/// Chooses and enters the network of a run, and returns the run's plan with the choice in
+/// `system.net`. If the choice is a virtual network, this returns only in the inner process, and
+/// the outer process exits with the inner one's code.
 ///
 /// The result may still be `NetKind::Auto`. The code that builds the network needs no more: it
 /// takes the virtual network in the inner process, and proxies anywhere else.
-///
-/// With `leave_running`, the nodes outlive the run and other programs must reach them, which rules
-/// out a virtual network.
-pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+pub(crate) fn enter_network(mut plan: Plan, net_use: NetUse) -> anyhow::Result<Plan> {
     // A system may give its nodes other names than n1, n2 and so on. Make the whole process use
     // them from here on.
     plan.system.declare_names();
-    plan.system.net = choose_net(&plan, leave_running)?;
+    plan.system.net = choose_net(&plan, net_use)?;
+
+    if needs_private_loopback(&plan, net_use)
+        && let Err(error) = netns::enter_private_loopback()
+    {
+        tracing::debug!(%error, "the nodes stay on the network of the host");
+    }
 
     // If all nodes listen on the same ports, each needs its own address. Without a virtual network,
     // these are loopback addresses (127.1.x.y), which some hosts lack. `lacking` then returns the
@@ -70,6 +89,16 @@ pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Pl
     Ok(plan)
 }
 
+fn needs_private_loopback(plan: &Plan, net_use: NetUse) -> bool {
+    let info = &plan.system.info;
+    if netns::is_private() || info.is_remote() || net_use == NetUse::LeftRunning {
+        return false;
+    }
+    // A built-in node listens only on loopback. But `tribunal up` keeps it running, and its ports
+    // must be closed to other users of this host.
+    !info.is_built_in() || plan.faults.is_on_demand
+}
+
 /// The reasons for a virtual network that come from a run's plan. The manifest may add others.
 struct SwitchNeeds {
     /// A requested fault that only a virtual network can inject.
@@ -83,7 +112,7 @@ struct SwitchNeeds {
 
 /// Returns the network for the run, or a usage error if the requested one cannot work. Does not
 /// return if it starts the inner process.
-fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
+fn choose_net(plan: &Plan, net_use: NetUse) -> anyhow::Result<NetKind> {
     let system = &plan.system;
     if system.info.is_remote() {
         if system.net != NetKind::Auto {
@@ -92,6 +121,11 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
                 "the nodes of {name} run elsewhere, and this host does not link them; leave out --net"
             );
         }
+        return Ok(system.net);
+    }
+
+    let needs_own_addresses = system.info.stack().is_some() || system.info.has_localhost_ports();
+    if net_use == NetUse::Crashes && !needs_own_addresses {
         return Ok(system.net);
     }
 
@@ -109,7 +143,7 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
         // This is the inner process, so the outer one has already chosen the virtual network.
         NetKind::Auto | NetKind::Switch if is_inside() => Ok(system.net),
         NetKind::Auto if is_router_enough => Ok(NetKind::Router),
-        NetKind::Auto | NetKind::Switch => try_switch(system, needs, leave_running),
+        NetKind::Auto | NetKind::Switch => try_switch(system, needs, net_use),
     }
 }
 
@@ -179,11 +213,8 @@ fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Res
 /// 3. Neither. The run uses proxies.
 ///
 /// If the run gets a virtual network, this starts the inner process and never returns.
-fn try_switch(
-    system: &SystemPlan,
-    needs: SwitchNeeds,
-    leave_running: bool,
-) -> anyhow::Result<NetKind> {
+fn try_switch(system: &SystemPlan, needs: SwitchNeeds, net_use: NetUse) -> anyhow::Result<NetKind> {
+    let leave_running = net_use == NetUse::LeftRunning;
     // With `advertises` or `localhost-ports`, the nodes would bypass the proxies.
     let is_needed = system.net == NetKind::Switch
         || system.info.advertises()

@@ -40,13 +40,18 @@ impl RunningCluster {
     }
 
     /// Prints the addresses of the nodes, and keeps them running until Ctrl-C.
-    pub async fn keep_running(self, interrupt: &mut Interrupt) {
+    pub async fn keep_running(self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
         eprintln!("the cluster keeps running until Ctrl-C; clients can reach it at");
         for plan in &*self.live.run.plans {
             eprintln!("  {} {}", node_name(plan.node), plan.client_listen);
         }
-        interrupt.wait().await;
+
+        let waited = tokio::select! {
+            () = interrupt.wait() => Ok(()),
+            error = self.live.await_exposure() => Err(error),
+        };
         self.stop().await;
+        waited
     }
 
     /// Takes the exits that have been reported so far.

@@ -1,4 +1,5 @@
-//! Sets up a cluster: its network, and the files, clock and disk of each node.
+//! Sets up a cluster: its network, and the files, clock and disk of each node. Every command that
+//! starts servers does so here.
 //!
 //! The nodes run either as local processes under a supervisor, or on other hosts. The module
 //! `hooks` chooses the faulty disk and the fake clock of a local node.
@@ -24,7 +25,7 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 
-use super::lifecycle::{Lifecycle, LocalProcesses, restarts};
+use super::lifecycle::{Lifecycle, LocalProcesses, exposure, restarts};
 use super::live::LiveCluster;
 use super::net::{self, NodeLayout, RunNetwork};
 use super::outputs::OutputWatch;
@@ -89,6 +90,7 @@ impl ClusterStart<'_> {
             network.links,
             lifecycle,
         ));
+        exposure::guard(&live);
 
         // `_leases` keeps the nodes' addresses and ports reserved while the cluster lives.
         Ok(RunningCluster {

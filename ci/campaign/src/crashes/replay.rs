@@ -9,6 +9,7 @@ use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{DiskImage, PrivateMachine};
 use tribunal_plan::folder::{BY_CRASHES, RunFolder};
@@ -18,7 +19,7 @@ use tribunal_terminal::exit::usage;
 
 use super::kept_disk::{KEPT, KeptDisk, OPTIONS, WORKLOAD};
 use super::report::CrashReport;
-use super::setup::{CrashSetup, enter_network, resolve};
+use super::setup::{CrashSetup, resolve};
 use super::trial::{self, TrialDisk, WAIT_FACTOR};
 
 /// The contents of a folder such as `DIR/disk-1`, in which `--keep-disks` has saved a disk.
@@ -67,8 +68,7 @@ pub fn replay(disk_folder: &Path, out: Option<&Path>, times: u32) -> anyhow::Res
         before,
         image,
     } = KeptFolder::read(disk_folder)?;
-    // If the system needs a virtual network, this runs the program again inside one.
-    let plan = enter_network(plan)?;
+    let plan = prepare_machine(plan, NetUse::Crashes)?;
     // Ask for the right to give the nodes a new boot id, as a real power failure would.
     let rights = PrivateMachine::obtain_rights();
 

@@ -8,7 +8,7 @@
 //! A caller takes these steps:
 //!
 //! 1. `resolve` makes the plan, and refuses what cannot be tested.
-//! 2. `enter_network` moves the program into a virtual network, if the system needs one.
+//! 2. `prepare_machine` moves the program into a private network.
 //! 3. `CrashSetup::with_cluster` starts the cluster, and hands it to the caller's work.
 //!
 //! Step 3 also enters a *private machine*: Linux namespaces that give a thread its own mounts and
@@ -22,7 +22,7 @@ use tribunal_adapter::template::Template;
 use tribunal_catalog::SystemInfo;
 use tribunal_checker::checkers::Checker;
 use tribunal_cluster::progress::RunProgress;
-use tribunal_cluster::{fd_limit, net_choice, tested_program};
+use tribunal_cluster::{fd_limit, tested_program};
 use tribunal_judge::time_limit::CheckerDeadline;
 use tribunal_nemesis::FaultScope;
 use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
@@ -128,7 +128,7 @@ impl CrashSetup {
 
         let report = work(&runtime, &mut cluster, report);
         runtime.block_on(cluster.stop());
-        report
+        cluster.running.live.check_exposure().and(report)
     }
 }
 
@@ -212,19 +212,6 @@ fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     }
 }
 
-/// Enters a virtual network if the system needs one, because it has named services or
-/// `localhost-ports`. The nodes of any other system use this host's addresses.
-///
-/// To enter the network, the program runs itself again inside it. This function then returns only
-/// in that inner process, and the outer one exits with its code.
-pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
-    if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
-        return Ok(plan);
-    }
-    let is_left_running = false;
-    net_choice::enter_namespace(plan, is_left_running)
-}
-
 /// Resolves a plan without faults, and with as few nodes as the system allows. If the manifest has
 /// more nodes, also returns a plan with all of them.
 pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
@@ -252,7 +239,6 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
 
     // From here on, all messages of this process use the system's names for its nodes.
     plan.system.declare_names();
-    fd_limit::raise(&plan.system, &plan.load)?;
     check_support(&plan)?;
 
     let mut whole_cluster = None;

@@ -20,8 +20,8 @@ use tribunal_campaign::crashes::KEPT as SAVED_CRASH_FILE;
 use tribunal_campaign::replay::{join_runs, plan_runs};
 use tribunal_campaign::run::FaultSource;
 use tribunal_campaign::{block_on, read_plan};
-use tribunal_cluster::prepare_machine;
 use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_plan::{Plan, folder};
 use tribunal_report::files::{OUT, PATH as COUNTEREXAMPLE_FILE};
 use tribunal_report::run::RunReport;
@@ -42,8 +42,12 @@ const SAME_SEED: u32 = 0;
 
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    // This raises the limit on open files, and enters a network namespace if the plan needs one.
-    let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
+    let net_use = if args.leave_running {
+        NetUse::LeftRunning
+    } else {
+        NetUse::Run
+    };
+    let plan = prepare_machine(args.common.campaign()?, net_use)?;
     if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
         // The *playlist* has the scenarios that the run will play. If the file has scenarios and
@@ -77,8 +81,7 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     if args.swarm {
         tribunal_campaign::steering::prefer_switch(&mut plan, args.limit.0);
     }
-    let leave_running = false;
-    let plan = prepare_machine(plan, leave_running)?;
+    let plan = prepare_machine(plan, NetUse::Run)?;
     let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
     let verdict = series.print(format, RunSeries::show)?;
     if verdict == Conclusion::Valid {
@@ -121,7 +124,7 @@ fn replay_run(
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
     let leave_running = false;
-    let plan = prepare_machine(read_plan(&args.run, "replay")?, leave_running)?;
+    let plan = prepare_machine(read_plan(&args.run, "replay")?, NetUse::Run)?;
     single::print_system_folder(&plan);
     note_changed_images(&plan, &args.run);
     let out = folder::out_for(args.out.clone(), &args.run);
@@ -201,7 +204,7 @@ fn run_and_show(
             plan.system.print_bug_hint()?;
         }
         if let Some(running) = running {
-            running.keep_running(&mut interrupt).await;
+            running.keep_running(&mut interrupt).await?;
         }
         Ok(report.verdict)
     })?

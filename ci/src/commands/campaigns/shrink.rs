@@ -33,7 +33,7 @@ use tribunal_campaign::read_plan;
 use tribunal_campaign::shrink::candidates::{first_tries, with_scripts};
 use tribunal_campaign::shrink::search::{self, SmallestPlan};
 use tribunal_campaign::suspects::FailedScripts;
-use tribunal_cluster::prepare_machine;
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_histories::escape::in_line;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_plan::Plan;
@@ -101,8 +101,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
 /// Prepares this host for the plan of the failed run, and returns the plan from which all smaller
 /// ones are made.
 fn prepare_plan(recorded: Plan) -> anyhow::Result<Plan> {
-    let leave_running = false;
-    let mut plan = prepare_machine(recorded, leave_running)?;
+    let mut plan = prepare_machine(recorded, NetUse::Run)?;
     single::print_system_folder(&plan);
 
     // If the plan needs the virtual network, this process has entered a network namespace. All

@@ -11,8 +11,8 @@ use nix::unistd::Pid;
 use serde::Serialize;
 use tribunal_campaign::block_on;
 use tribunal_campaign::run::FaultSource;
-use tribunal_cluster::prepare_machine;
 use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_conduct::on_demand::messages::SystemOutline;
 use tribunal_plan::Plan;
 use tribunal_report::files::OUT;
@@ -36,8 +36,7 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     if args.until_eof && io::stdin().is_terminal() {
         refuse!("--until-eof needs a pipe as standard input; in a terminal, Ctrl-C ends the run");
     }
-    // `false`: the cluster stops when the command ends.
-    let plan = prepare_machine(Plan::resolve(&args.options())?, false)?;
+    let plan = prepare_machine(Plan::resolve(&args.options())?, NetUse::Run)?;
 
     let announce = |outline: &SystemOutline| {
         let line = SystemIsUp {

@@ -1,10 +1,17 @@
-//! Runs this program again in its own namespaces, so that it has a network to itself. This needs
-//! Linux.
+//! Gives this program a network to itself. This needs Linux.
+//!
+//! [`run_again`] prepares for the virtual network, and [`enter_private_loopback`] for proxies.
 
+#[cfg(target_os = "linux")]
+pub(super) mod in_place;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
 mod system;
 
+#[cfg(target_os = "linux")]
+pub use self::in_place::{enter_private_loopback, is_private};
+#[cfg(not(target_os = "linux"))]
+pub use self::system::{enter_private_loopback, is_private};
 pub use self::system::{is_inside, probe, run_again};
 
 /// The reason why this host does not let a program create namespaces.

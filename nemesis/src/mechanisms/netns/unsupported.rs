@@ -9,6 +9,20 @@ pub fn is_inside() -> bool {
     false
 }
 
+/// Returns whether this process has left the network of the host, which it cannot on this system.
+pub fn is_private() -> bool {
+    false
+}
+
+/// Fails, because this system has no namespaces.
+///
+/// # Errors
+///
+/// Always.
+pub fn enter_private_loopback() -> std::io::Result<()> {
+    Err(std::io::ErrorKind::Unsupported.into())
+}
+
 /// Tests whether this host allows namespaces, which this system never does.
 ///
 /// # Errors

@@ -47,7 +47,8 @@ use crate::vocabulary::{Node, node_name};
 mod child;
 mod guardian;
 mod inspect;
-#[cfg(target_os = "linux")]
+#[cfg_attr(target_os = "linux", path = "listeners/linux.rs")]
+#[cfg_attr(target_os = "macos", path = "listeners/macos.rs")]
 mod listeners;
 mod mark;
 mod remote;
@@ -59,6 +60,7 @@ mod spawn;
 mod supervisor;
 mod wait;
 
+pub use listeners::ExposureScan;
 pub use remote::RemoteNodes;
 pub use runner::{CommandEnd, CommandRunner, OUTPUT_BYTES_MAX};
 #[cfg(target_os = "linux")]

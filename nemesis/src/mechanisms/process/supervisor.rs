@@ -17,6 +17,7 @@
 //! | `Try` | any, even a crash |
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +34,8 @@ use super::guardian::Guardian;
 use super::inspect::{ProcessTree, ThreadCounts};
 use super::spawn::Spawner;
 use super::{
-    Exit, ExitEvent, ExitRequest, KillInfo, NodeCommand, NodeHost, NodeSetup, PauseInfo,
-    ProcessError, ProcessState, ResumeInfo,
+    Exit, ExitEvent, ExitRequest, ExposureScan, KillInfo, NodeCommand, NodeHost, NodeSetup,
+    PauseInfo, ProcessError, ProcessState, ResumeInfo,
 };
 use crate::mechanisms::clock::FakeClock;
 use crate::mechanisms::control::ProcessFuture;
@@ -195,6 +196,16 @@ impl Supervisor {
         of_files.chain(of_output.unwrap_or_default()).collect()
     }
 
+    /// Returns a node that listens beyond loopback on the caller's network, with that address. This
+    /// blocks for some milliseconds.
+    pub fn find_exposed(&self, scan: &mut ExposureScan) -> Option<(Node, SocketAddr)> {
+        let children = Vec::from_iter(self.nodes.lock().values().map(|it| Arc::clone(&it.child)));
+        let trees = Vec::from_iter(children.iter().map(|child| &*child.tree));
+
+        let (position, address) = scan.find(&trees)?;
+        Some((children[position].node, address))
+    }
+
     fn stop_signal(&self, node: Node) -> Signal {
         let nodes = self.nodes.lock();
         let own = nodes.get(&node).and_then(|entry| entry.setup.stop);
@@ -305,8 +316,7 @@ impl Processes for Supervisor {
         self.child(node).ok()?.tree.cpu_time()
     }
 
-    #[cfg(target_os = "linux")]
-    fn listeners(&self, node: Node) -> Vec<std::net::SocketAddr> {
+    fn listeners(&self, node: Node) -> Vec<SocketAddr> {
         let processes = self.child(node).map(|child| child.tree.pids());
         super::listeners::of(&processes.unwrap_or_default())
     }

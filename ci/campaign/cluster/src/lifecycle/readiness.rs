@@ -12,6 +12,7 @@
 //! built-in system. Its `patience()` has the time limits: the manifest's `[limits]`.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -62,6 +63,16 @@ impl FirstService {
 /// Starts the nodes. Waits until each is ready, one operation succeeds, and the keys have their
 /// initial values.
 pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<FirstService> {
+    let cluster = Arc::clone(&running.live);
+    let starting = async {
+        let service = Box::pin(start_and_await_service(running)).await;
+        cluster.scan_for_exposure().await;
+        service
+    };
+    cluster.unless_exposed(starting).await
+}
+
+async fn start_and_await_service(running: &mut RunningCluster) -> anyhow::Result<FirstService> {
     let cluster = &*running.live;
     let system = &cluster.run.system;
     // `entry` describes the workload. If its clients are the user's own, they may have failed to

@@ -130,6 +130,7 @@ impl TrialCluster {
             }
             () = self.interrupt.wait() => return Ok(StartEnd::Interrupted),
         };
+        live.check_exposure()?;
 
         let waited = began..Instant::now();
         if let Ok(sent) = served {

@@ -49,6 +49,10 @@ impl ProcessTree {
         }
     }
 
+    pub fn pids(&self) -> Vec<u32> {
+        self.living().map(|(pid, _)| pid as u32).collect()
+    }
+
     pub fn has_container(&self) -> bool {
         false
     }

@@ -14,17 +14,13 @@ use std::fs::{self, File};
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::fs::FileExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
-use nix::unistd::{getegid, geteuid};
 
 use crate::mechanisms::loopback;
-use crate::mechanisms::process::FakeUser;
-use crate::mechanisms::switch::device;
+use crate::mechanisms::netns::in_place::{obtain_right_to, unshare_network};
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
@@ -46,16 +42,7 @@ impl PrivateMachine {
     /// Gives this process the right to create private machines. Without root, that is a user
     /// namespace in which the user stays the same, and the process must have only one thread.
     pub fn obtain_rights() -> io::Result<()> {
-        if try_in_child(unshare_mounts).is_ok() {
-            return Ok(());
-        }
-
-        // Try it in a child first. Some systems allow a user namespace but nothing inside it, and a
-        // process cannot leave it again.
-        let (user, group) = (geteuid().as_raw(), getegid().as_raw());
-        let same_user = FakeUser::new(user, group);
-        try_in_child(move || same_user.enter().and_then(|()| unshare_mounts()))?;
-        FakeUser::new(user, group).enter()
+        obtain_right_to(unshare_mounts)
     }
 
     /// Moves this thread to a private machine that differs only in its boot id, and only after a
@@ -85,9 +72,7 @@ impl PrivateMachine {
         let machine = PrivateMachine::enter(copy)?;
         mount(Some(copy), folder, NONE, MsFlags::MS_BIND, NONE)?;
 
-        unshare(CloneFlags::CLONE_NEWNET)?;
-        // Bring the loopback device up, with no further flags.
-        device::set_up("lo", 0)?;
+        unshare_network()?;
         loopback::prefer_cluster_of(address);
         Ok(machine)
     }
@@ -120,12 +105,4 @@ fn unshare_mounts() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
     Ok(())
-}
-
-/// Tries a few system calls in a temporary process, which then runs the empty program `true`.
-fn try_in_child(calls: impl Fn() -> io::Result<()> + Send + Sync + 'static) -> io::Result<()> {
-    let mut command = Command::new("true");
-    // SAFETY: both callers pass a few system calls without allocation.
-    unsafe { command.pre_exec(calls) };
-    command.status().map(drop)
 }
