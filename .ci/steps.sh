@@ -120,6 +120,11 @@ step_integrations() {
     else
         modules+=(needs_switch::)
     fi
+    if lacks switch || [ "$(id -u)" != 0 ]; then
+        echo "skipped: the tests that connect as another user, which needs root"
+    else
+        modules+=(needs_root::)
+    fi
     if lacks switch || ! has etcd || ! has redis-server; then
         echo "skipped: the tests that need etcd and Redis"
     else

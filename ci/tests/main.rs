@@ -12,6 +12,7 @@ mod engines;
 mod environment;
 mod etcd_files;
 mod explorer;
+mod exposure;
 mod files;
 mod findings;
 mod folder_names;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Killed, TestFolder, address, fetch, spawn, tribunal};
+use crate::support::{Killed, TestFolder, address, fetch, said, spawn, tribunal};
 
 /// Serves a folder with a run that has a verdict and a run that has none.
 pub fn runs(folder: &Path) -> Killed {
@@ -69,6 +69,32 @@ fn runs_are_served_and_nothing_outside_of_their_folder() {
     // A request under another host name, which resolves to this address, is refused.
     let (head, _) = fetch(&address, "/runs.json", "Host: runs.example\r\n");
     assert!(head.contains(" 403 "), "{head}");
+}
+
+#[test]
+fn a_server_without_a_check_of_users_asks_for_its_token() {
+    let folder = TestFolder::new();
+    // This address leads to 127.0.0.1, but does not count as a loopback address.
+    let words = ["serve", folder.path().to_str().unwrap(), "--address"];
+    let mut served = Killed(spawn(&[&words[..], &["[::ffff:127.0.0.1]:0"]].concat()));
+    let mut stderr = BufReader::new(served.0.stderr.take().expect("a pipe"));
+    let url = said(&mut stderr, |line| {
+        Some(line.split_once("http://")?.1.split(' ').next()?.to_owned())
+    });
+    let url = url.expect("it says where it listens");
+    let (address, with_token) = url.split_at(url.find('/').unwrap());
+
+    let (head, _) = fetch(address, with_token, "");
+    let cookie = head.split_once("Set-Cookie: ").expect(&head).1;
+    let cookie = cookie.split(';').next().unwrap();
+    for (path, cookies, status) in [
+        ("/runs.json", String::new(), " 403 "),
+        ("/runs.json?token=0", format!("{cookie}0"), " 403 "),
+        ("/runs.json", format!("theme=dark; {cookie}"), " 200 "),
+    ] {
+        let (head, _) = fetch(address, path, &format!("Cookie: {cookies}\r\n"));
+        assert!(head.contains(status), "{path} {cookies}: {head}");
+    }
 }
 
 #[test]

@@ -71,7 +71,7 @@ pub mod vocabulary;
 
 #[cfg(target_os = "linux")]
 pub use mechanisms::switch;
-pub use mechanisms::{BoxFuture, container_paths, netns};
+pub use mechanisms::{BoxFuture, container_paths, netns, user_check};
 #[cfg(unix)]
 pub use mechanisms::{clock, commands, disk, hangup, host_names, links, loopback, ports, process};
 

@@ -19,7 +19,7 @@ pub struct ServeArgs {
     /// The folder of runs
     #[arg(value_name = "DIR", default_value = "tribunal-runs")]
     pub folder: PathBuf,
-    /// The address to listen on; other hosts can read the runs unless it is a loopback address
+    /// The address to listen on; other users and hosts need the token in the printed address
     /// [default: 127.0.0.1:8080, or any free port]
     #[arg(long, value_name = "ADDRESS")]
     pub address: Option<String>,

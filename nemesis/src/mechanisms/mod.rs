@@ -11,6 +11,7 @@
 //! | `packet_faults`, `holds` | the effects of faults such as `delay`, and of `held-links`, in both networks |
 //! | `ports`, `loopback` | free ports and loopback addresses for nodes |
 //! | `claim` | reserves those against other processes of Tribunal |
+//! | `user_check` | the user at the other end of a local connection |
 //! | `host_names` | a private `/etc/hosts` |
 //! | `disk` | intercepts file calls, and simulates power losses |
 //! | `corrupt_file` | damages a file of a node that is down |
@@ -59,6 +60,9 @@ pub mod ports;
 pub mod process;
 #[cfg(target_os = "linux")]
 pub mod switch;
+#[cfg_attr(target_os = "linux", path = "user_check/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "user_check/unsupported.rs")]
+pub mod user_check;
 #[cfg(target_os = "linux")]
 pub mod voidstar;
 #[cfg(unix)]

@@ -49,7 +49,8 @@ impl RunContainers {
         let mut ports = JoinSet::new();
         for (port, target) in &layout.published {
             let listener = listen(*port).with_context(|| format!("publish port {port}"))?;
-            ports.spawn(forward_all(listener, (*target).into()));
+            // The port is in the private network of the run, which no other user can enter.
+            ports.spawn(forward_all(listener, (*target).into(), None));
         }
 
         Ok(Some(RunContainers {

@@ -5,16 +5,27 @@ use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tribunal_nemesis::user_check::UserCheck;
 
 /// The pause after an error of a listener, such as a lack of descriptors.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Forwards every accepted connection to `target`. Dropping the future closes all connections.
-pub async fn forward_all(listener: TcpListener, target: SocketAddr) {
+/// Forwards accepted connections to `target`. With `users`, resets those of other users. Dropping
+/// the future closes all connections.
+pub async fn forward_all(listener: TcpListener, target: SocketAddr, users: Option<UserCheck>) {
+    let is_admitted = |peer| match (&users, listener.local_addr()) {
+        (Some(users), Ok(address)) => users.is_own_user(address, peer),
+        (Some(_), Err(_)) => false,
+        (None, _) => true,
+    };
+
     let mut connections = JoinSet::new();
     loop {
         match listener.accept().await {
-            Ok((client, _)) => drop(connections.spawn(forward(client, target))),
+            Ok((client, peer)) if is_admitted(peer) => {
+                connections.spawn(forward(client, target));
+            }
+            Ok((client, _)) => drop(client.set_zero_linger()),
             Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
         // Discard the connections that have finished.

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write};
+use std::net::SocketAddr;
 
 use tiny_http::{HTTPVersion, Header, Method};
 
@@ -14,6 +15,12 @@ pub struct HttpRequest {
     pub method: String,
     /// The path, without the query or the fragment.
     pub path: String,
+    /// The text after the `?` of the address.
+    pub query: String,
+    /// The `Cookie` header.
+    pub cookies: String,
+    /// The address of the client.
+    pub peer: Option<SocketAddr>,
     /// The `Host` header.
     pub host: Option<String>,
     /// The `Origin` header: the site of the page that sent the request.
@@ -26,11 +33,15 @@ impl HttpRequest {
             let found = request.headers().iter().rfind(|it| it.field.equiv(name));
             found.map(|header| header.value.to_string())
         };
-        let path = request.url().split(['?', '#']).next().unwrap_or_default();
+        let address = request.url().split('#').next().unwrap_or_default();
+        let (path, query) = address.split_once('?').unwrap_or((address, ""));
 
         HttpRequest {
             method: request.method().to_string(),
             path: path.to_owned(),
+            query: query.to_owned(),
+            cookies: header("Cookie").unwrap_or_default(),
+            peer: request.remote_addr().copied(),
             host: header("Host"),
             origin: header("Origin"),
         }
@@ -156,11 +167,16 @@ mod tests {
     #[test]
     fn a_request_has_a_path_without_its_query_and_headers_in_any_case() {
         let host = Header::from_bytes("host", "localhost:1").unwrap();
+        let peer = SocketAddr::from(([127, 0, 0, 1], 9));
         let request = TestRequest::new().with_path("/run/a?b#c").with_header(host);
+        let request = request.with_remote_addr(peer);
 
         let wanted = HttpRequest {
             method: "GET".to_owned(),
             path: "/run/a".to_owned(),
+            query: "b".to_owned(),
+            cookies: String::new(),
+            peer: Some(peer),
             host: Some("localhost:1".to_owned()),
             origin: None,
         };

@@ -1,6 +1,7 @@
-//! The local web server of `serve` and `explore`. It refuses requests from the pages of other
-//! sites.
+//! The local web server of `serve` and `explore`. It refuses requests from other users, and from the
+//! pages of other sites.
 
+mod access;
 mod http;
 
 use std::io;
@@ -13,6 +14,7 @@ use tiny_http::Server;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 
+use self::access::Access;
 pub use self::http::{HttpRequest, Response};
 
 const ADDRESS: &str = "127.0.0.1:8080";
@@ -33,11 +35,10 @@ pub fn until_interrupted(
 ) -> anyhow::Result<SocketAddr> {
     let (listener, address) = listen(address)?;
     let (interrupt, _runtime) = Interrupt::listen_blocking("stopping the server")?;
-    eprintln!("{what}: http://{address}/ (Ctrl-C stops it)");
+    let access = Access::new(address).context("generate a token")?;
+    eprintln!("{what}: {} (Ctrl-C stops it)", access.url());
+
     let is_local = address.ip().is_loopback();
-    if !is_local {
-        eprintln!("warning: other hosts can open this address");
-    }
     let respond = move |request: &HttpRequest| {
         // Protects against DNS rebinding: a foreign page must not read this server.
         if is_local && !is_this_machine(request) {
@@ -47,7 +48,7 @@ pub fn until_interrupted(
         if request.is_from_other_site() {
             return Response::error(403, "this server answers only its own pages");
         }
-        respond(request)
+        access.guard(request, || respond(request))
     };
 
     let respond = Arc::new(respond);

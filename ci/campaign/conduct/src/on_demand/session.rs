@@ -14,7 +14,7 @@
 //! An *order* is a fault as the user has asked for it. The nemesis *holds* it in place, and returns
 //! a handle, `held`. Releasing the handle begins the heal.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ use tribunal_terminal::units::whole_millis;
 
 use super::messages::{NodeOutline, Reply, Request, SystemOutline};
 use super::ordered_faults::{FaultStatus, OrderedFault, reply_about};
-use super::socket::Connection;
+use super::socket::{Connection, HostPort};
 
 /// The state of one `tribunal up`: the faults, forwarded ports and crashes so far.
 pub struct Session {
@@ -143,8 +143,8 @@ impl Session {
     /// Receives the one request of a connection, and sends the reply.
     pub async fn serve(self: Arc<Session>, mut connection: Connection) {
         let answer = match connection.receive().await {
-            Ok((request, listener)) => {
-                let reply = self.answer(request, listener).await;
+            Ok((request, host_port)) => {
+                let reply = self.answer(request, host_port).await;
                 reply.map_err(|error| format!("{error:#}"))
             }
             Err(why) => Err(why),
@@ -152,19 +152,15 @@ impl Session {
         connection.reply(&answer).await;
     }
 
-    /// Carries out a request. Only `Request::Port` comes with a `listener`. This process is in the
-    /// network of the run, so the client opens the port on the host, and passes the socket along.
-    async fn answer(
-        &self,
-        request: Request,
-        listener: Option<TcpListener>,
-    ) -> anyhow::Result<Reply> {
+    /// Carries out a request. Only `Request::Port` comes with a `host_port`. This process is in
+    /// the network of the run, so the client opens the port on the host, and passes the socket along.
+    async fn answer(&self, request: Request, host_port: Option<HostPort>) -> anyhow::Result<Reply> {
         match request {
             Request::List => Ok(self.list()),
             Request::Fault(order) => self.inject(&order).await,
             Request::Heal(ids) => self.heal(&ids).await,
             Request::Port { target, port } => {
-                self.forward(&target, port, listener.context("no listener arrived")?)
+                self.forward(&target, port, host_port.context("no listener arrived")?)
             }
             Request::Down(failures) => {
                 self.failures.lock().extend(failures);
@@ -305,13 +301,14 @@ impl Session {
         &self,
         target: &str,
         port: Option<u16>,
-        listener: TcpListener,
+        HostPort { listener, users }: HostPort,
     ) -> anyhow::Result<Reply> {
         let (node, node_address) = self.find_port(target, port)?;
         let host_address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        self.ports.lock().spawn(forward_all(listener, node_address));
+        let forwarding = forward_all(listener, node_address, users);
+        self.ports.lock().spawn(forwarding);
 
         Ok(Reply {
             fields: json!({ "node": node, "host": host_address.ip(), "port": host_address.port() }),

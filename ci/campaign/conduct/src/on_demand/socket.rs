@@ -5,13 +5,13 @@
 //!
 //! A connection carries these, in order:
 //!
-//! 1. One byte from the command, with or without the file descriptor of a TCP listener. A Unix
-//!    socket can pass a descriptor only together with data.
+//! 1. One byte from the command, with or without the file descriptors of a `HostPort`. A Unix
+//!    socket can pass descriptors only together with data.
 //! 2. The `Request` as JSON, up to the end of the stream.
 //! 3. The harness's `Answer` as JSON: a `Reply`, or the description of the user's mistake.
 //!
-//! The TCP listener is for `tribunal port`, which forwards a port to a node. The harness and the
-//! nodes have a network of their own, so only the command can open a port outside it.
+//! A `HostPort` is for `tribunal port`, which forwards a port to a node. The harness and the nodes
+//! have a network of their own, so only the command can open a port outside it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};
@@ -28,6 +28,7 @@ use nix::unistd::geteuid;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
+use tribunal_nemesis::user_check::UserCheck;
 use tribunal_plan::folder::RunFolder;
 use tribunal_report::files::{CONTROL, VERDICT};
 use tribunal_terminal::exit::usage;
@@ -54,6 +55,23 @@ pub struct ControlSocket {
 
 /// The harness's end of a connection from one command.
 pub struct Connection(UnixStream);
+
+/// A port that a command has opened in the network of the host.
+pub struct HostPort {
+    pub listener: TcpListener,
+    /// The check for the port's clients. `None` if the host does not name their users.
+    pub users: Option<UserCheck>,
+}
+
+impl HostPort {
+    fn from_descriptors(descriptors: Vec<OwnedFd>) -> Option<HostPort> {
+        let mut descriptors = descriptors.into_iter();
+        Some(HostPort {
+            listener: descriptors.next()?.into(),
+            users: descriptors.next().map(UserCheck::from_descriptor),
+        })
+    }
+}
 
 impl ControlSocket {
     /// Creates the socket in a run's folder. Requests queue up until they are accepted.
@@ -84,11 +102,10 @@ impl Drop for ControlSocket {
 }
 
 impl Connection {
-    /// Returns the request, with its TCP listener if it has one. An error is a message for the
-    /// user.
-    pub async fn receive(&mut self) -> Result<(Request, Option<TcpListener>), String> {
+    /// Returns the request, with its port if it has one. An error is a message for the user.
+    pub async fn receive(&mut self) -> Result<(Request, Option<HostPort>), String> {
         let received = timeout(REQUEST_TIMEOUT, self.receive_bytes()).await;
-        let (bytes, listener) = received
+        let (bytes, descriptors) = received
             .unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(|error| format!("the request did not arrive: {error}"))?;
 
@@ -99,25 +116,25 @@ impl Connection {
         }
 
         match serde_json::from_slice(&bytes) {
-            Ok(request) => Ok((request, listener.map(TcpListener::from))),
+            Ok(request) => Ok((request, HostPort::from_descriptors(descriptors))),
             Err(error) => Err(format!(
                 "another version of Tribunal has started the system ({error}); use that one"
             )),
         }
     }
 
-    async fn receive_bytes(&mut self) -> io::Result<(Vec<u8>, Option<OwnedFd>)> {
+    async fn receive_bytes(&mut self) -> io::Result<(Vec<u8>, Vec<OwnedFd>)> {
         let stream = &mut self.0;
         let descriptor = stream.as_raw_fd();
         let first_byte = stream.async_io(Interest::READABLE, || receive_first_byte(descriptor));
-        let listener = first_byte.await?;
+        let descriptors = first_byte.await?;
 
         let mut bytes = Vec::new();
         stream
             .take(REQUEST_SIZE_MAX)
             .read_to_end(&mut bytes)
             .await?;
-        Ok((bytes, listener))
+        Ok((bytes, descriptors))
     }
 
     pub async fn reply(mut self, answer: &Answer) {
@@ -127,14 +144,14 @@ impl Connection {
     }
 }
 
-/// Reads the byte before a request, and returns the file descriptor that came with it, if any.
-fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
+/// Reads the byte before a request, and returns the file descriptors that came with it.
+fn receive_first_byte(socket: RawFd) -> io::Result<Vec<OwnedFd>> {
     let mut byte = [0];
     let mut buffers = [IoSliceMut::new(&mut byte)];
-    let mut space = nix::cmsg_space!(RawFd);
+    let mut space = nix::cmsg_space!([RawFd; 2]);
     let message = recvmsg::<()>(socket, &mut buffers, Some(&mut space), MsgFlags::empty())?;
 
-    let mut received = None;
+    let mut received = Vec::new();
     for control in message.cmsgs()? {
         let ControlMessageOwned::ScmRights(descriptors) = control else {
             continue;
@@ -144,7 +161,7 @@ fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
             let owned = unsafe { OwnedFd::from_raw_fd(descriptor) };
             // A node that is restarted must not inherit the descriptor.
             fcntl(&owned, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
-            received = Some(owned);
+            received.push(owned);
         }
     }
     Ok(received)
@@ -181,8 +198,15 @@ pub fn ask(run: &Path, request: &Request, listener: Option<&TcpListener>) -> any
 }
 
 fn send_first_byte(socket: RawFd, listener: Option<&TcpListener>) -> io::Result<()> {
-    let descriptor = listener.map(|listener| [listener.as_raw_fd()]);
-    let rights = Vec::from_iter(descriptor.as_ref().map(|it| ControlMessage::ScmRights(it)));
+    let address = listener.map(TcpListener::local_addr).transpose()?;
+    let users = address.and_then(UserCheck::open);
+    let mut descriptors = Vec::from_iter(listener.map(TcpListener::as_raw_fd));
+    descriptors.extend(users.as_ref().map(UserCheck::descriptor));
+
+    let mut rights = Vec::new();
+    if !descriptors.is_empty() {
+        rights.push(ControlMessage::ScmRights(&descriptors));
+    }
     sendmsg::<()>(
         socket,
         &[IoSlice::new(&[0])],
