@@ -4,6 +4,7 @@
 mod assertions;
 mod clusters;
 mod commands;
+mod floods;
 mod invariants;
 mod large_datagrams;
 mod multicast;

@@ -43,6 +43,10 @@ pub async fn run_action(
     let _ = fs::create_dir_all(own);
     let here = system.described_in().and_then(Path::parent);
     let here = here.filter(|here| here.is_dir()).unwrap_or(own);
+    // A node's log must be searched before it is cut, so the run limits it.
+    if matches!(action, AdminCommand::Logs) {
+        return Some(command::run_without_limit(&line, here, output).await);
+    }
     Some(command::run(&line, here, output).await)
 }
 

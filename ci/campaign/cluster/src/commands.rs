@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use tribunal_adapter::log_tail::{lines_from, log_tail};
-use tribunal_adapter::{CommandLine, NodePlan, System, antithesis};
+use tribunal_adapter::{CommandLine, NodePlan, System, antithesis, log_limit};
 use tribunal_nemesis::process::{
     CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
 };
@@ -164,6 +164,7 @@ async fn run_to_success(
 ) -> Result<(), String> {
     let (log, program) = (command.log.clone(), command.program.clone());
     // Earlier commands may share the log. Quote only the output of this command.
+    log_limit::shorten(&log);
     let from = log.metadata().map_or(0, |file| file.len());
     let running = async {
         let stop = Box::pin(sleep(limit));

@@ -17,6 +17,7 @@
 //! |---|---|
 //! | [`awaited_line`] | waits for the line that triggers a fault |
 //! | `log_growth` | notes when the lines of logs were written |
+//! | `log_limits` | cuts the middle out of long logs |
 //! | `logs` | compares the lines of logs with the manifest's patterns |
 //! | `protocol` | takes terms, votes and decisions from log lines |
 //! | [`rotation`] | follows the files of a node's logs |
@@ -31,6 +32,7 @@ pub mod awaited_line;
 #[cfg_attr(not(target_os = "linux"), path = "outputs/leases/unsupported.rs")]
 mod leases;
 mod log_growth;
+mod log_limits;
 mod logs;
 mod protocol;
 pub mod rotation;
@@ -55,7 +57,9 @@ use tribunal_record::findings::Findings;
 
 use self::leases::LeaseKeeper;
 use self::log_growth::LogIndexer;
+use self::log_limits::LogLimits;
 use self::logs::NodeLogs;
+pub use self::logs::may_show;
 use self::protocol::ProtocolWatch;
 use self::sdk_files::SdkFolder;
 pub use self::sdk_files::WriterEnd;
@@ -85,6 +89,7 @@ pub struct OutputWatch {
     /// files, and not only on their standard output.
     logs_with_claim_files: Vec<Arc<Mutex<NodeLogs>>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    limits: LogLimits,
 }
 
 /// The state that the threads of a watch share.
@@ -145,7 +150,8 @@ impl OutputWatch {
         plans: &[NodePlan],
     ) -> std::io::Result<Self> {
         let mut watch = OutputWatch::default();
-        // A cluster for the command `crashes` only records the nodes' file calls, and watches no
+        watch.limits = LogLimits::start(info, plans)?;
+        // A cluster for the command `crashes` only records the nodes' file calls, and searches no
         // output.
         if purpose.records_calls() {
             return Ok(watch);
@@ -226,8 +232,11 @@ impl OutputWatch {
 
     /// Starts a thread that looks for patterns and claims in the new lines of these logs.
     fn spawn_log_reader(&self, logs: Arc<Mutex<NodeLogs>>) -> std::io::Result<()> {
+        logs.lock().hold_back(&self.limits);
         self.repeat("watch-logs", move |state| {
-            thread::sleep(POLL_INTERVAL);
+            if !logs.lock().is_behind() {
+                thread::sleep(POLL_INTERVAL);
+            }
             let is_serving = state.is_serving.load(Ordering::Relaxed);
             let is_last = state.is_over.load(Ordering::Relaxed);
             logs.lock().read(&state.findings, is_serving, is_last);
@@ -375,8 +384,9 @@ impl OutputWatch {
         self.state.findings.lock().claims.forget_votes_of(node);
     }
 
-    /// Reads everything that was written until now, and ends the watch.
-    pub fn finish(&self) -> Findings {
+    /// Reads what was written until now, and ends the watch. Logs keep their limit if the nodes
+    /// keep running.
+    pub fn finish(&self, keeps_running: bool) -> Findings {
         self.state.is_over.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut *self.threads.lock()) {
             if let Err(panic) = thread.join() {
@@ -392,6 +402,11 @@ impl OutputWatch {
         if let Some(periods) = &mut *self.state.quiet_periods.lock() {
             findings.quiet_periods = periods.finish();
         }
+        findings.cut_logs = if keeps_running {
+            self.limits.release()
+        } else {
+            self.limits.close()
+        };
         findings
     }
 }

@@ -276,7 +276,7 @@ impl<'a> Conductor<'a> {
             clients: run.take_clients(),
             nodes,
             tests: self.tests.map(|tests| tests.record()),
-            findings: run.outputs.finish(),
+            findings: run.outputs.finish(keeps_running),
             machine,
             cpu: cpu::since(self.running.cpu_before),
         };

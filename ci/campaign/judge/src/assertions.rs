@@ -86,12 +86,13 @@ fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) ->
 /// Returns the reason why a part of a log was not read. The message says that `sought` may have
 /// been missed.
 pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
-    // `log_gaps` counts the gaps of each kind in each file. An unreadable file always counts. Of
+    // `log_gaps` counts the gaps of each kind in each file. Unread bytes always count. Of
     // the other kinds, allow one gap for each restart. A node may begin its log again at each
     // start, and its old lines were read while it was down.
     let mut gaps = record.findings.log_gaps.iter();
     let ((node, file, gap), _) = gaps.find(|((node, _, gap), count)| {
-        matches!(gap, LogGap::Unreadable(_)) || **count > restarts_max(record, *node)
+        matches!(gap, LogGap::Unreadable(_) | LogGap::Skipped)
+            || **count > restarts_max(record, *node)
     })?;
 
     let (what, remedy) = match gap {
@@ -102,6 +103,10 @@ pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
         LogGap::RotatedAway => (
             "was rotated and deleted faster than it could be read".to_owned(),
             "let the node keep more or larger files",
+        ),
+        LogGap::Skipped => (
+            "grew faster than it could be searched".to_owned(),
+            "let the node log less",
         ),
         LogGap::Unreadable(error) => (
             format!("cannot be read ({error})"),

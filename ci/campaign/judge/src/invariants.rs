@@ -51,7 +51,12 @@ pub fn check(record: &RunRecord) -> Option<Check> {
         ));
     }
 
-    let checked = describe_checked(claims)?;
+    let Some(checked) = describe_checked(claims) else {
+        // The lines with claims may all be in a part that was not read.
+        claims.unmatched().next()?;
+        let gap = find_log_gap(record, "a contradiction")?;
+        return Some(Check::unknown(INVARIANTS, "no claim was read", gap));
+    };
     // A node that tells another node of a term promises never to return to a lower one. Only the
     // built-in protocols log such promises.
     if let Some(pair) = &claims.forgotten_promise {

@@ -7,17 +7,18 @@
 //! | a node exited by itself, although no fault asked it to | invalid |
 //! | a line of a node's log begins with Rust's report of a panic | invalid |
 //! | such a report follows other text on its line, so it may be a quotation | unknown |
+//! | a part of a log was cut without a search for panics | unknown |
 //! | a signal from outside killed a node, as when memory runs out | unknown |
 //!
-//! The file also writes the report's notes on stack traces and on restarts.
+//! The file also writes the report's notes on stack traces, restarts and cut logs.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
+use tribunal_adapter::log_blocks::read_block;
 use tribunal_adapter::log_kinds::without_colours;
 use tribunal_adapter::log_tail::lossy_lines;
 use tribunal_adapter::rust_panic;
@@ -28,6 +29,7 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::fault_times::fault_before;
+use tribunal_record::findings::CutLog;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::note::NoteText;
 use tribunal_report::run::{Check, RunNote, RunReport};
@@ -92,7 +94,7 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
             }
         }
     }
-    if let Some(check) = unclear_panic {
+    if let Some(check) = unclear_panic.or_else(|| unsearched_result(record)) {
         return check;
     }
 
@@ -168,12 +170,41 @@ fn restart_advice(
 /// cannot intercept writes through `io_uring`, so it first refuses that interface. A node that
 /// fails without it is restarted with it, and its log up to then does not count.
 fn excused_bytes(node: Node, record: &RunRecord) -> u64 {
-    record
+    let written = record
         .nodes
         .async_io_grants
         .get(&node)
         .copied()
-        .unwrap_or(0)
+        .unwrap_or(0);
+    let mut cut_logs = record.findings.cut_logs.iter();
+    match cut_logs.find(|log| log.node == Some(node)) {
+        Some(log) => log.cuts.moved_offset(written),
+        None => written,
+    }
+}
+
+fn unsearched_result(record: &RunRecord) -> Option<Check> {
+    let mut cut_logs = record.findings.cut_logs.iter();
+    let log = cut_logs.find(|log| log.cuts.may_hide_panic)?;
+    let node = node_name(log.node?);
+    let why = format!(
+        "the log of {node} grew so fast that a part was cut unsearched, so a panic may have been \
+         missed; let the node log less: {}",
+        log.file.display()
+    );
+    let about = format!("{node} may have panicked");
+    Some(Check::unknown(
+        "crash",
+        about,
+        FailureKind::UnreadOutput.because(why),
+    ))
+}
+
+/// Returns the note on a log that was longer than its limit.
+pub fn cut_note(log: &CutLog) -> String {
+    let writer = log.node.map_or("the driver".to_owned(), node_name);
+    let (mebibytes, file) = (log.cuts.bytes.div_ceil(1 << 20), log.file.display());
+    format!("{writer} logged so much that {mebibytes} MiB were cut from the middle of {file}")
 }
 
 fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
@@ -264,14 +295,33 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
 /// Finds the first panic in these bytes of a log.
 fn find_panic(log: &Path, bytes: Range<u64>) -> Option<LoggedPanic> {
     // A missing log is reported elsewhere.
-    let mut file = File::open(log).ok()?;
-    file.seek(SeekFrom::Start(bytes.start)).ok()?;
+    let file = File::open(log).ok()?;
+    // A node that keeps running may write faster than this reads.
+    let mut unread = bytes.start..bytes.end.min(file.metadata().ok()?.len());
 
-    let part = file.take(bytes.end.saturating_sub(bytes.start));
-    let mut lines = lossy_lines(part).map_while(Result::ok);
+    let mut prefixed = None;
+    while let Ok(Some(block)) = read_block(&file, unread.clone()) {
+        unread.start = block.range.end;
+        if !block.contains(rust_panic::WORD) {
+            continue;
+        }
+
+        // The lines after a report may be in the next block.
+        let next = read_block(&file, unread.clone()).ok().flatten();
+        let both = [block.bytes, next.map(|it| it.bytes).unwrap_or_default()].concat();
+        match find_panic_in(&both) {
+            Some(LoggedPanic::Certain(lines)) => return Some(LoggedPanic::Certain(lines)),
+            found => prefixed = found.or(prefixed),
+        }
+    }
+    prefixed
+}
+
+fn find_panic_in(bytes: &[u8]) -> Option<LoggedPanic> {
+    let mut lines = lossy_lines(bytes).map_while(Result::ok);
     let mut prefixed = None;
     while let Some(line) = lines.next() {
-        match rust_panic::find_report(&without_colours(&line)) {
+        match rust_panic::find_report(&without_colours(line.trim_start_matches('\0'))) {
             Some(0) => {
                 let report = [line].into_iter().chain(lines).take(PANIC_LINES);
                 return Some(LoggedPanic::Certain(report.collect()));

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_adapter::log_limit::LogCuts;
 use tribunal_nemesis::{Node, parse_node};
 use tribunal_report::assertions::{AssertionReport, AssertionResult};
 
@@ -27,6 +28,8 @@ pub enum LogGap {
     Truncated,
     /// The log went through all its rotations between two reads.
     RotatedAway,
+    /// The log grew faster than it could be read.
+    Skipped,
     /// The log cannot be read, with this error.
     Unreadable(String),
 }
@@ -43,6 +46,8 @@ pub struct Findings {
     pub unreadable: Option<UnreadableLines>,
     /// The number of times that lines of a node's log may have been missed.
     pub log_gaps: BTreeMap<(Node, PathBuf, LogGap), u64>,
+    /// The logs that were longer than their limit.
+    pub cut_logs: Vec<CutLog>,
     /// True if a node has declared or reached an assertion of an SDK.
     pub has_node_assertions: bool,
     /// True if a program has reported `setup_complete`.
@@ -53,6 +58,14 @@ pub struct Findings {
     pub missing_log: Option<PathBuf>,
     /// A file that is in the `logs` of several nodes. Its claims count for none of them.
     pub shared_log: Option<PathBuf>,
+}
+
+/// A log whose middle was cut out.
+pub struct CutLog {
+    /// The node whose output the log has, or `None` for the drivers.
+    pub node: Option<Node>,
+    pub file: PathBuf,
+    pub cuts: LogCuts,
 }
 
 pub struct UnreadableLines {
@@ -109,6 +122,11 @@ impl Findings {
             });
         }
         is_first_failure
+    }
+
+    /// Counts a place in a node's log at which lines may have been missed.
+    pub fn add_gap(&mut self, node: Node, file: PathBuf, gap: LogGap) {
+        *self.log_gaps.entry((node, file, gap)).or_default() += 1;
     }
 
     /// Counts a line of an SDK that could not be read. Returns whether it is the first one.

@@ -6,11 +6,12 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
 use crate::fd_exhaustion::track_fds;
+use crate::log_limit::LogCutter;
 use crate::log_tail::{lines_from, log_tail};
 use crate::process_group::new_process_group;
 use crate::secrets;
@@ -18,6 +19,9 @@ use crate::system::CommandLine;
 
 /// The time limit of a command.
 pub const LIMIT: Duration = Duration::from_secs(60);
+
+/// The interval between two cuts of a command's log. A flood writes about 100 MB in that time.
+const CUT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of output lines to keep from the end, and their maximum length in characters.
 const TAIL_MAX: (usize, usize) = (3, 200);
@@ -45,8 +49,27 @@ impl fmt::Display for CommandResult {
     }
 }
 
-/// Runs a command in `folder`, and appends its output to the file `output`.
+/// Runs a command in `folder`, and appends its output to the log `output`, which keeps its limit.
 pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandResult {
+    limit_log_during(output, run_without_limit(line, folder, output)).await
+}
+
+/// Keeps a log within its limit while `work` writes to it, and shortens it afterwards.
+async fn limit_log_during<T>(log: &Path, work: impl Future<Output = T>) -> T {
+    let mut cutter = LogCutter::new(log);
+    tokio::pin!(work);
+    loop {
+        // Errors are ignored, because a log that cannot be cut does not harm the command.
+        if let Ok(result) = timeout(CUT_INTERVAL, &mut work).await {
+            let _ = cutter.close(Instant::now());
+            return result;
+        }
+        let _ = cutter.cut(u64::MAX, Instant::now());
+    }
+}
+
+/// Like [`run`], for a log whose size the caller limits.
+pub async fn run_without_limit(line: &CommandLine, folder: &Path, output: &Path) -> CommandResult {
     // `track_fds` passes the result on, and records if the harness has run out of file descriptors.
     let result = track_fds(spawn_and_wait(line, folder, output).await);
     let (is_well, ended, from) = match result {
@@ -100,7 +123,7 @@ pub async fn print_into(line: &CommandLine, folder: &Path, printed: &Path) -> Re
         timeout(LIMIT, child.wait()).await.ok().transpose()
     };
 
-    let how = match track_fds(running.await) {
+    let how = match track_fds(limit_log_during(&log, running).await) {
         Ok(Some(status)) if status.success() => return Ok(()),
         Ok(Some(status)) => describe_status(status),
         Ok(None) => format!("did not finish within {LIMIT:?}"),

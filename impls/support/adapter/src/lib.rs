@@ -56,11 +56,14 @@
 //! | `python_helpers` | the modules that these programs can import |
 //! | `python_modules` | finds a Python that has the modules of a driver |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
+//! | [`log_blocks`] | reads a large log in blocks of whole lines |
 //! | [`log_files`] | finds the files of a log, also after a rotation |
 //! | [`log_index`] | the sizes of a log over time, which give each line a time |
 //! | [`log_kinds`] | distinguishes the kinds of line in a log |
+//! | [`log_limit`] | cuts the middle out of a long log |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
+//! | `needles` | the fixed texts of a pattern, which are quick to search for |
 //! | [`process_group`] | protects programs from Ctrl-C at the harness's terminal |
 //! | [`shipped`] | the manifests and drivers that are part of this program |
 //! | [`skeleton`] | the files that `tribunal adapter new` writes |
@@ -80,15 +83,18 @@ pub mod driver;
 pub mod fd_exhaustion;
 mod go_dump;
 mod http;
+pub mod log_blocks;
 pub mod log_files;
 pub mod log_index;
 pub mod log_kinds;
+pub mod log_limit;
 pub mod log_tail;
 pub mod log_times;
 pub mod manifest;
 pub mod manifest_schema;
 pub mod manifest_system;
 pub mod model_process;
+mod needles;
 pub mod node_names;
 pub mod own_checker;
 mod plain_path;

@@ -4,7 +4,8 @@
 //! time, in milliseconds since 1970: `1797754333123 4096 data/server.log`.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{self, File};
+use std::io;
 use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 
@@ -47,6 +48,22 @@ pub fn read(folder: &Path) -> BTreeMap<PathBuf, LogGrowth> {
         sizes.push(size);
     }
     logs
+}
+
+/// Changes the sizes of one log in the index of a node, after parts of that log were removed.
+pub fn move_sizes(folder: &Path, log: &Path, moved: impl Fn(u64) -> u64) -> io::Result<()> {
+    let path = folder.join(FILE);
+    let mut index = String::new();
+    for line in lossy_lines(File::open(&path)?) {
+        let line = line?;
+        match parse_entry(&line) {
+            Some((size, name)) if name == log => {
+                index += &entry(size.unix_ms, moved(size.bytes), log);
+            }
+            _ => index += &(line + "\n"),
+        }
+    }
+    fs::write(path, index)
 }
 
 fn parse_entry(line: &str) -> Option<(LogSize, &Path)> {

@@ -54,7 +54,8 @@ use crate::system::{
     ProcessOptions, StartChanges, System, Versions,
 };
 
-const DRIVER_LOG: &str = "driver.log";
+/// The file in a run's folder with the standard error of its drivers.
+pub const DRIVER_LOG: &str = "driver.log";
 
 /// The folder within a run that holds the helper modules for a Python driver.
 const HELPERS: &str = ".python";

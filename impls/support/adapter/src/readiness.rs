@@ -13,9 +13,11 @@
 //! can capture the node's term, as `^leader (?<term>\d+)` does, and the highest term wins.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::OnceLock;
 
 use regex_lite::Regex;
 use serde::{Deserialize, Deserializer};
@@ -25,7 +27,9 @@ use tokio::task::spawn_blocking;
 
 use crate::fd_exhaustion::track_fds;
 use crate::http::{self, AnswerHead, HostPort};
+use crate::log_blocks::read_block;
 use crate::manifest_schema::{CONTAINER_COMMAND, ClaimKind, Command, LocalhostPorts};
+use crate::needles::Needles;
 use crate::shipped;
 use crate::system::{BoxFuture, NodeNumber};
 use crate::template::{Template, TemplateContext};
@@ -74,23 +78,37 @@ pub enum NodeProbe {
 
 /// A regular expression. Two are equal if their texts are.
 #[derive(Clone, Debug)]
-pub struct Pattern(Regex);
+pub struct Pattern {
+    regex: Regex,
+    /// These are found at the first search, since most commands search no log.
+    needles: OnceLock<Option<Needles>>,
+}
 
 impl Pattern {
     /// Compiles an expression, or says what is wrong with it.
     pub fn new(text: &str) -> Result<Pattern, String> {
-        let read = Regex::new(text).map(Pattern);
-        read.map_err(|error| format!("expected a regular expression: {error}"))
+        let regex = Regex::new(text);
+        Ok(Pattern {
+            regex: regex.map_err(|error| format!("expected a regular expression: {error}"))?,
+            needles: OnceLock::new(),
+        })
     }
 
     /// Returns whether the pattern matches a part of this line.
     pub fn is_match(&self, line: &str) -> bool {
-        self.0.is_match(line)
+        self.may_match(line.as_bytes()) && self.regex.is_match(line)
+    }
+
+    /// Returns false if the pattern certainly matches no part of these bytes. This is much quicker
+    /// than a match.
+    pub fn may_match(&self, bytes: &[u8]) -> bool {
+        let needles = self.needles.get_or_init(|| Needles::of(self.as_str()));
+        needles.as_ref().is_none_or(|it| it.are_in(bytes))
     }
 
     /// The names of the pattern's groups.
     pub fn group_names(&self) -> impl Iterator<Item = &str> {
-        self.0.capture_names().flatten()
+        self.regex.capture_names().flatten()
     }
 
     /// Returns whether the pattern has a group with this name.
@@ -104,7 +122,10 @@ impl Pattern {
 
     /// Returns the texts of the named groups, if the pattern matches a part of this line.
     pub fn groups<'a>(&'a self, line: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
-        let found = self.0.captures(line)?;
+        if !self.may_match(line.as_bytes()) {
+            return None;
+        }
+        let found = self.regex.captures(line)?;
         Some(
             self.group_names()
                 .filter_map(|name| Some((name, found.name(name)?.as_str())))
@@ -114,7 +135,7 @@ impl Pattern {
 
     /// The expression as it was written.
     pub fn as_str(&self) -> &str {
-        self.0.as_str()
+        self.regex.as_str()
     }
 }
 
@@ -125,7 +146,7 @@ fn term_group() -> &'static str {
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Pattern) -> bool {
-        self.0.as_str() == other.0.as_str()
+        self.as_str() == other.as_str()
     }
 }
 
@@ -283,7 +304,7 @@ impl NodeProbe {
                 let (request, name) = (format!("{line}\n"), format!("`{line}`"));
                 let reply = exchange(&reach(Some(*port))?, &request, &name).await?;
                 let reply = reply.trim_end();
-                if !answer.0.is_match(reply) {
+                if !answer.is_match(reply) {
                     return Err(format!("it answered `{line}` with {reply:?}"));
                 }
                 return Ok(term_in(reply, answer));
@@ -295,14 +316,10 @@ impl NodeProbe {
             NodeProbe::Log(pattern) => {
                 // The node's log is next to its data folder.
                 let log = plan.data.with_file_name("log");
-                let text = std::fs::read(&log).unwrap_or_default();
-                let text = String::from_utf8_lossy(&text);
-                let since_start = text.rsplit_once(START_MARKER).map_or(&*text, |it| it.1);
-                let since_start = since_start.strip_prefix('\n').unwrap_or(since_start);
-                let Some(line) = find_line(since_start.lines(), pattern) else {
-                    return Err(format!("no log line matches /{}/", pattern.0.as_str()));
+                let Some(line) = find_since_start(&log, pattern) else {
+                    return Err(format!("no log line matches /{}/", pattern.as_str()));
                 };
-                return Ok(term_in(line, pattern));
+                return Ok(term_in(&line, pattern));
             }
             NodeProbe::Command(command) => {
                 let mut words = vec![command.0[0].fill(context)];
@@ -329,6 +346,31 @@ fn find_line<'a>(
         return lines.rfind(|line| pattern.is_match(line));
     }
     lines.find(|line| pattern.is_match(line))
+}
+
+/// Returns the line of a log that a probe goes by, among those since the node's last start.
+fn find_since_start(log: &Path, pattern: &Pattern) -> Option<String> {
+    let file = File::open(log).ok()?;
+    let mut unread = 0..file.metadata().ok()?.len();
+
+    let mut found = None;
+    while let Ok(Some(block)) = read_block(&file, unread.clone()) {
+        unread.start = block.range.end;
+        let mut bytes = &block.bytes[..];
+        if let Some(marker) = memchr::memmem::find_iter(bytes, START_MARKER).last() {
+            found = None;
+            bytes = &bytes[marker + START_MARKER.len()..];
+            bytes = bytes.strip_prefix(b"\n").unwrap_or(bytes);
+        }
+
+        if (found.is_none() || pattern.captures_term()) && pattern.may_match(bytes) {
+            let text = String::from_utf8_lossy(bytes);
+            found = find_line(text.lines(), pattern)
+                .map(str::to_owned)
+                .or(found);
+        }
+    }
+    found
 }
 
 fn term_in(line: &str, pattern: &Pattern) -> Option<u64> {

@@ -11,6 +11,9 @@ use regex_lite::Regex;
 const REPORT: &str =
     r"(thread '.*' (\(\d+\) )?)?panicked at .+:\d+:\d+:(\s*$|\\n)|thread '.*' panicked at '";
 
+/// A word that every report has.
+pub const WORD: &str = "panicked";
+
 /// Returns the position in a line at which a panic report begins. The runtime itself writes nothing
 /// before it.
 pub fn find_report(line: &str) -> Option<usize> {

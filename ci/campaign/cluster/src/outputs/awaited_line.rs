@@ -8,6 +8,7 @@ use tribunal_adapter::log_kinds::without_colours;
 use tribunal_adapter::readiness::{Pattern, without_marker};
 use tribunal_nemesis::Node;
 
+use super::may_show;
 use super::rotation::LogFollower;
 
 /// The interval between polls, and so roughly the delay from the line to the fault. Each poll takes
@@ -29,16 +30,14 @@ pub async fn await_line(logs: Vec<(Node, LogFollower)>, pattern: Pattern) -> Res
 fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot::Sender<Node>) {
     // This is never the final read of the logs, so a line without its line break is left for later.
     let is_last = false;
-    // Skip the lines that are already in the logs.
-    for (_, log) in &mut logs {
-        log.read(is_last, &mut |_earlier_line, _, _| {});
-    }
+    logs.iter_mut().for_each(|(_, log)| log.skip_to_end());
+    let may_matter = |lines: &[u8]| may_show(lines, [pattern]);
 
     while !found.is_closed() {
         thread::sleep(POLL_INTERVAL);
         for (node, log) in &mut logs {
             let mut has_match = false;
-            log.read(is_last, &mut |line, _, _| {
+            log.read(is_last, &may_matter, &mut |line, _, _| {
                 // The harness writes a marker into the log at each start. Only the node's own text
                 // may match.
                 let is_match = |line| pattern.is_match(&without_colours(line));

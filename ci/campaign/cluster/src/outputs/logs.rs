@@ -14,12 +14,14 @@
 //! - At the end of the run, a last line without a line break counts as torn.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use anstream::adapter::strip_str;
+use memchr::{memchr_iter, memchr3, memmem};
 use parking_lot::Mutex;
 use serde_json::Value as Json;
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
@@ -27,17 +29,25 @@ use tribunal_adapter::manifest_schema::Program;
 use tribunal_adapter::readiness::{Pattern, START_MARKER, without_marker};
 use tribunal_adapter::{NodePlan, System};
 use tribunal_nemesis::{Node, node_name};
-use tribunal_record::findings::Findings;
+use tribunal_record::findings::{Findings, LogGap};
 
+use super::log_limits::{LogLimits, SearchedOffset};
 use super::protocol::ProtocolWatch;
 use super::rotation::LogFollower;
 use super::shared_logs::SharedLogs;
+use super::tail::CATCH_UP_TIME;
 
 /// The escape sequences that move the cursor to the start of a line (ECMA-48: CHA, CNL and NEL).
 const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[1E", "\x1bE"];
 
 /// The single character for `ESC [`.
 const CSI: char = '\u{9b}';
+
+/// The control characters of ASCII that `plain_text` may remove, in the groups of `memchr3`.
+const CONTROLS: &[[u8; 3]] = b"\x1b\0\x01\x02\x03\x04\x05\x06\x07\x08\x0b\x0c\x0e\x0f\x10\
+    \x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1c\x1d\x1e\x1f\x7f"
+    .as_chunks()
+    .0;
 
 /// The lines that one pass over the logs reads.
 #[derive(Clone, Copy, PartialEq)]
@@ -57,6 +67,10 @@ pub struct NodeLogs {
     /// Turns lines into claims.
     protocol: Arc<ProtocolWatch>,
     logs: Vec<(Node, LogFollower)>,
+    /// The patterns of all lines that matter, or `None` if any line may.
+    wanted: Option<Arc<[Pattern]>>,
+    /// For each node, the offset behind which its output may be cut.
+    searched: BTreeMap<Node, SearchedOffset>,
     /// The files whose next line began before a crash.
     torn_files: BTreeSet<PathBuf>,
     /// The lines that a crash cut off. They are kept because a compressed copy of the log has them
@@ -91,7 +105,11 @@ impl NodeLogs {
         if patterns.is_empty() && program.log_means.0.is_empty() {
             return None;
         }
+
+        let assertions = patterns.iter().map(|(_, pattern)| pattern.clone());
+        let claims = protocol.patterns().map(Vec::into_iter);
         Some(NodeLogs {
+            wanted: claims.map(|claims| claims.chain(assertions).collect()),
             patterns,
             log_entry_count: program.logs.len(),
             shared,
@@ -114,11 +132,35 @@ impl NodeLogs {
             patterns: Vec::new(),
             protocol,
             logs,
+            wanted: None,
+            searched: BTreeMap::new(),
             torn_files: BTreeSet::new(),
             torn_lines: BTreeSet::new(),
             shared: SharedLogs::default(),
             log_entry_count: 0,
             was_serving: false,
+        }
+    }
+
+    /// Keeps the nodes' output from being cut before it has been read.
+    pub fn hold_back(&mut self, limits: &LogLimits) {
+        let nodes = self.logs.iter().map(|(node, _)| *node);
+        self.searched = nodes
+            .map(|node| (node, limits.hold_for_search(node)))
+            .collect();
+    }
+
+    /// Returns whether the last read has left lines for the next one.
+    pub fn is_behind(&self) -> bool {
+        self.logs.iter().any(|(_, follower)| follower.is_behind())
+    }
+
+    /// Returns a test for whether any of some lines may matter.
+    fn filter(&self) -> impl Fn(&[u8]) -> bool + use<> {
+        let wanted = self.wanted.clone();
+        move |lines| {
+            wanted.as_ref().is_none_or(|it| may_show(lines, it.iter()))
+                || memmem::find(lines, START_MARKER.as_bytes()).is_some()
         }
     }
 
@@ -136,11 +178,11 @@ impl NodeLogs {
     /// started. `is_last` is true at the end of the run. That last call also reads compressed logs
     /// and unfinished lines, and notes a log that never existed.
     pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
-        self.read_new_lines(findings, is_serving, Lines::Complete);
         if !is_last {
-            return;
+            return self.read_new_lines(findings, is_serving, Lines::Complete);
         }
 
+        self.catch_up(findings, is_serving);
         self.read_compressed_files(findings);
         self.read_new_lines(findings, is_serving, Lines::Unfinished);
         if let Some(missing) = self.missing_log() {
@@ -148,13 +190,32 @@ impl NodeLogs {
         }
     }
 
+    /// Reads all complete lines, unless that takes too long.
+    fn catch_up(&mut self, findings: &Mutex<Findings>, is_serving: bool) {
+        let deadline = Instant::now() + CATCH_UP_TIME;
+        self.read_new_lines(findings, is_serving, Lines::Complete);
+        while self.is_behind() && Instant::now() < deadline {
+            self.read_new_lines(findings, is_serving, Lines::Complete);
+        }
+
+        for (node, follower) in self.logs.iter_mut().filter(|(_, it)| it.is_behind()) {
+            for file in follower.files_behind() {
+                findings
+                    .lock()
+                    .add_gap(*node, file.to_owned(), LogGap::Skipped);
+            }
+            follower.skip_to_end();
+        }
+    }
+
     fn read_new_lines(&mut self, findings: &Mutex<Findings>, is_serving: bool, lines: Lines) {
         let may_be_unfinished = lines == Lines::Unfinished;
+        let may_matter = self.filter();
         // Move the logs out for the loop, whose closure borrows all of `self`.
         let mut logs = std::mem::take(&mut self.logs);
         for (node, follower) in &mut logs {
             // A gap is a place where lines may have been missed, as when a log was truncated.
-            let gaps = follower.read(may_be_unfinished, &mut |line, file, at| {
+            let gaps = follower.read(may_be_unfinished, &may_matter, &mut |line, file, at| {
                 self.match_patterns(*node, line, file, at, findings);
 
                 // Take no claims from a torn line. The three branches are the header's three cases.
@@ -168,11 +229,13 @@ impl NodeLogs {
                 }
             });
 
-            if self.was_serving {
-                for (file, gap) in gaps {
-                    let mut findings = findings.lock();
-                    *findings.log_gaps.entry((*node, file, gap)).or_default() += 1;
+            for (file, gap) in gaps {
+                if self.was_serving || gap == LogGap::Skipped {
+                    findings.lock().add_gap(*node, file, gap);
                 }
+            }
+            if let Some(searched) = self.searched.get(node) {
+                searched.store(follower.output_offset(), Ordering::Relaxed);
             }
         }
         self.logs = logs;
@@ -182,19 +245,24 @@ impl NodeLogs {
     /// Takes the claims from compressed logs, since a file may have been rotated and compressed
     /// between two polls. Most of these lines have been read before.
     fn read_compressed_files(&mut self, findings: &Mutex<Findings>) {
-        let logs = std::mem::take(&mut self.logs);
-        for (node, follower) in &logs {
+        let may_matter = self.filter();
+        let mut logs = std::mem::take(&mut self.logs);
+        for (node, follower) in &mut logs {
             // Skip a last line without a line break, which may be torn.
             let may_be_unfinished = false;
-            follower.read_compressed_files(may_be_unfinished, &mut |line, file, at| {
-                // These lines are older than some that were already read. Say a node votes, loses
-                // its disk, and votes again. That is no violation, but it looks like one if the
-                // first vote is read last. The flag warns the checks of this, and stays set.
-                findings.lock().claims.are_lines_old = true;
-                if !self.torn_lines.contains(line) {
-                    self.take_claims(*node, line, file, at, findings);
-                }
-            });
+            follower.read_compressed_files(
+                may_be_unfinished,
+                &may_matter,
+                &mut |line, file, at| {
+                    // These lines are older than some that were already read. Say a node votes, loses
+                    // its disk, and votes again. That is no violation, but it looks like one if the
+                    // first vote is read last. The flag warns the checks of this, and stays set.
+                    findings.lock().claims.are_lines_old = true;
+                    if !self.torn_lines.contains(line) {
+                        self.take_claims(*node, line, file, at, findings);
+                    }
+                },
+            );
         }
         self.logs = logs;
     }
@@ -240,7 +308,7 @@ impl NodeLogs {
 
     /// Marks the files that a crash left in the middle of a line.
     pub fn note_crash(&mut self, findings: &Mutex<Findings>) {
-        self.read_new_lines(findings, self.was_serving, Lines::Complete);
+        self.catch_up(findings, self.was_serving);
         let torn = self
             .logs
             .iter()
@@ -280,6 +348,17 @@ fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec
         events.extend(matches.map(|(kind, pattern)| event(kind, &pattern, Some(text))));
     }
     events
+}
+
+/// Returns false if a terminal would certainly show no match of these patterns in these lines.
+pub fn may_show<'a>(lines: &[u8], patterns: impl IntoIterator<Item = &'a Pattern>) -> bool {
+    // A control character may split the text of a match. In UTF-8, those beyond ASCII are C2 80 to
+    // C2 9F.
+    patterns.into_iter().any(|pattern| pattern.may_match(lines))
+        || CONTROLS
+            .iter()
+            .any(|&[one, two, three]| memchr3(one, two, three, lines).is_some())
+        || memchr_iter(0xc2, lines).any(|at| lines.get(at + 1).is_some_and(|next| *next < 0xa0))
 }
 
 /// Removes what a terminal would not print, so that `^` matches the text: escape sequences, and
@@ -324,8 +403,9 @@ mod tests {
     use super::*;
 
     fn matches(pattern: &str, line: &str) -> bool {
-        let pattern = serde_json::from_value(pattern.into()).unwrap();
-        !take_matches(&mut vec![(AssertionKind::LogNever, pattern)], line).is_empty()
+        let pattern: Pattern = serde_json::from_value(pattern.into()).unwrap();
+        may_show(line.as_bytes(), [&pattern])
+            && !take_matches(&mut vec![(AssertionKind::LogNever, pattern)], line).is_empty()
     }
 
     #[test]
@@ -344,6 +424,9 @@ mod tests {
             "loading\x1b[2K\x1b[1GPANIC: é",
         ] {
             assert!(matches("^PANIC: é$", line), "{line:?}");
+        }
+        for line in ["PA\x1b[1mNIC", "PA\u{9b}1mNIC", "PA\x07NIC", "PA\x7fNIC"] {
+            assert!(matches("PANIC", line), "{line:?}");
         }
         assert!(matches("one.*two", "one\rtwo"));
         assert!(!matches("^PANIC", "no \x1b[31mPANIC"));

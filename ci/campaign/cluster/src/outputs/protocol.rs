@@ -96,6 +96,14 @@ impl ProtocolWatch {
         )
     }
 
+    /// Returns the patterns of the lines that have claims, or `None` if any line may have one.
+    pub fn patterns(&self) -> Option<Vec<Pattern>> {
+        if self.has_term_lines {
+            return None;
+        }
+        Some(self.meanings.0.iter().map(|it| it.1.clone()).collect())
+    }
+
     pub fn has_claim(&self, line: &str) -> bool {
         self.meanings
             .0

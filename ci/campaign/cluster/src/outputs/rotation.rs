@@ -7,29 +7,28 @@
 //!
 //! Each call of `LogFollower::read` is a *poll*, and `is_last` marks the one at the end of the run.
 //! A poll opens the files that are new, and reads the new lines of all open files. It reports a gap
-//! in three cases:
+//! in four cases:
 //!
 //! - `RotatedAway`: the log has rotated so often that a file may have come and gone unread.
 //! - `Truncated`: a log was cut short, and no copy has its lines.
+//! - `Skipped`: a log has grown faster than it could be read.
 //! - `Unreadable`: a file could not be opened or read.
 //!
 //! A line may be reported twice, because a copy of a log is read from its beginning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use flate2::read::MultiGzDecoder;
+use tribunal_adapter::log_blocks::{BLOCK_BYTES, LINE_BYTES_MAX};
 use tribunal_adapter::{NodePlan, System, log_files};
 use tribunal_record::findings::LogGap;
 
-use super::tail::{FilePosition, FileTail, LineBuffer};
-
-/// The longest line that is read whole. A longer line is read in parts, so that a file without line
-/// breaks cannot fill the memory.
-const LINE_BYTES_MAX: usize = 16 << 20;
+use super::tail::{CATCH_UP_TIME, FilePosition, FileTail, LineBuffer, MayMatter};
 
 /// The number of deleted files that stay open, because an open file keeps its space on the disk.
 /// The most recently written ones are kept.
@@ -102,11 +101,43 @@ impl LogFollower {
         files.map(|log| log.path.as_path())
     }
 
-    /// Calls `on_line` for each new line, and with `is_last` also for lines without a line break.
-    /// Returns the files in which lines may have been missed.
-    pub fn read(&mut self, is_last: bool, on_line: &mut OnLogLine<'_>) -> Vec<(PathBuf, LogGap)> {
+    /// Returns whether the last poll has left lines for the next one.
+    pub fn is_behind(&self) -> bool {
+        self.files_behind().next().is_some()
+    }
+
+    /// Returns the files in which the last poll has left lines.
+    pub fn files_behind(&self) -> impl Iterator<Item = &Path> {
+        let files = self.files.values().filter(|log| log.tail.is_behind);
+        files.map(|log| log.path.as_path())
+    }
+
+    /// Returns the number of bytes of the node's output that have been read.
+    pub fn output_offset(&self) -> u64 {
+        let output = self.files.values().find(|log| log.path == self.output);
+        output.map_or(0, |log| log.tail.offset())
+    }
+
+    /// Ignores all lines that were begun so far.
+    pub fn skip_to_end(&mut self) {
+        self.open_new_files(false);
+        for log in self.files.values_mut() {
+            if let Ok(about) = log.file.metadata() {
+                log.tail.skip_to(&log.file, about.len());
+            }
+        }
+    }
+
+    /// Calls `on_line` for each new line that may matter, and with `is_last` also for lines without
+    /// a line break. Returns the files in which lines may have been missed.
+    pub fn read(
+        &mut self,
+        is_last: bool,
+        may_matter: &MayMatter<'_>,
+        on_line: &mut OnLogLine<'_>,
+    ) -> Vec<(PathBuf, LogGap)> {
         self.open_new_files(is_last);
-        let truncated = self.read_open_files(is_last, on_line);
+        let truncated = self.read_open_files(is_last, may_matter, on_line);
         if !truncated.is_empty() {
             // Look for new files again, because a copy of the truncated log may have appeared
             // since.
@@ -115,7 +146,7 @@ impl LogFollower {
         }
 
         if is_last {
-            self.read_compressed_files(true, on_line);
+            self.read_compressed_files(true, may_matter, on_line);
         }
         self.close_deleted_files();
         std::mem::take(&mut self.gaps)
@@ -181,11 +212,13 @@ impl LogFollower {
             return Ok(false);
         }
 
+        let mut tail = FileTail::new(LINE_BYTES_MAX);
+        tail.may_be_cut = path == self.output;
         let log = OpenLog {
             path: path.to_owned(),
             is_rotated,
             file,
-            tail: FileTail::new(LINE_BYTES_MAX),
+            tail,
         };
         self.files.insert(id_of(&about), log);
         Ok(true)
@@ -196,13 +229,14 @@ impl LogFollower {
     fn read_open_files(
         &mut self,
         is_last: bool,
+        may_matter: &MayMatter<'_>,
         on_line: &mut OnLogLine<'_>,
     ) -> Vec<(PathBuf, FilePosition)> {
         let mut truncated = Vec::new();
         for log in self.files.values_mut() {
             let path = &log.path;
             let mut on_line = |line: &str, at| on_line(line, path, at);
-            match log.tail.read(&log.file, &mut on_line) {
+            match log.tail.read(&log.file, may_matter, &mut on_line) {
                 Ok(Some(position)) if !log.is_rotated => truncated.push((path.clone(), position)),
                 Ok(_) => {}
                 Err(error) => {
@@ -212,6 +246,9 @@ impl LogFollower {
             }
             if is_last {
                 log.tail.finish(&mut on_line);
+            }
+            if std::mem::take(&mut log.tail.has_skipped) {
+                self.gaps.push((path.clone(), LogGap::Skipped));
             }
         }
         truncated
@@ -231,13 +268,29 @@ impl LogFollower {
 
     /// Calls `on_line` for all lines of the compressed logs, and with `is_last` also for lines
     /// without a line break.
-    pub fn read_compressed_files(&self, is_last: bool, on_line: &mut OnLogLine<'_>) {
+    pub fn read_compressed_files(
+        &mut self,
+        is_last: bool,
+        may_matter: &MayMatter<'_>,
+        on_line: &mut OnLogLine<'_>,
+    ) {
+        let deadline = Instant::now() + CATCH_UP_TIME;
         for path in &self.compressed {
             let mut on_line = |line: &str, at| on_line(line, path, at);
             let mut lines = LineBuffer::new(LINE_BYTES_MAX);
             // Ignore errors. If a kill cut the compression short, the original file still exists.
-            let _ = File::open(path)
-                .and_then(|file| lines.read(MultiGzDecoder::new(file), &mut on_line));
+            let Ok(mut file) = File::open(path).map(MultiGzDecoder::new) else {
+                continue;
+            };
+
+            let mut block = vec![0; BLOCK_BYTES as usize];
+            while let Ok(count @ 1..) = file.read(&mut block) {
+                if Instant::now() >= deadline {
+                    self.gaps.push((path.clone(), LogGap::Skipped));
+                    break;
+                }
+                let _ = lines.add_block(&block[..count], may_matter, &mut on_line);
+            }
             if is_last {
                 lines.finish(&mut on_line);
             }
@@ -316,7 +369,7 @@ mod tests {
         fn read(&mut self, is_last: bool) -> (String, Vec<LogGap>) {
             let mut lines = Vec::new();
             let mut on_line = |line: &str, _: &Path, _| lines.push(line.to_owned());
-            let gaps = self.follower.read(is_last, &mut on_line);
+            let gaps = self.follower.read(is_last, &|_| true, &mut on_line);
             lines.sort();
             (lines.join(" "), gaps.into_iter().map(|it| it.1).collect())
         }

@@ -27,7 +27,7 @@ use tribunal_adapter::antithesis::{self, FILE};
 use tribunal_record::findings::Findings;
 
 use super::leases::{Lease, LeaseKeeper};
-use super::tail::FileTail;
+use super::tail::{CATCH_UP_TIME, FileTail};
 
 /// The temporary name of a new file. It gets the shared name only once it has its lease.
 const NEXT: &str = "next";
@@ -134,7 +134,7 @@ impl SdkFolder {
                 }
             };
             // A program may start any number of processes, so the files do not stay open.
-            let read = File::open(&path).and_then(|file| tail.read(&file, &mut on_line));
+            let read = File::open(&path).and_then(|file| tail.read(&file, &|_| true, &mut on_line));
             errors.extend(read.err().map(|error| (path.clone(), error)));
         }
         errors
@@ -148,7 +148,7 @@ impl SdkFolder {
         }
         // A file that still has the shared name was opened since the last `take_new_file`.
         self.number_shared_file(|from, to| fs::rename(from, to));
-        for (path, error) in self.read(findings) {
+        for (path, error) in self.catch_up(findings) {
             self.parser
                 .add_unreadable(findings, &error.to_string(), &path);
         }
@@ -159,6 +159,23 @@ impl SdkFolder {
             let _ = fs::remove_dir(folder);
         }
         self.parser.has_evidence
+    }
+
+    /// Like `read`, but goes on until the files end, unless that takes too long.
+    fn catch_up(&mut self, findings: &Mutex<Findings>) -> Vec<(PathBuf, std::io::Error)> {
+        let deadline = Instant::now() + CATCH_UP_TIME;
+        let mut errors = self.read(findings);
+        while self.files.iter().any(|(_, tail)| tail.is_behind) && Instant::now() < deadline {
+            errors = self.read(findings);
+        }
+
+        for (path, tail) in &self.files {
+            if tail.is_behind || tail.has_skipped {
+                let error = std::io::Error::other("the file grew faster than it could be read");
+                errors.push((path.clone(), error));
+            }
+        }
+        errors
     }
 
     /// Reads the last line of each file, if no newline follows it.

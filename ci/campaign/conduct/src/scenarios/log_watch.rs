@@ -2,6 +2,7 @@
 
 use tribunal_adapter::log_kinds::without_colours;
 use tribunal_adapter::readiness::{Pattern, without_marker};
+use tribunal_cluster::outputs::may_show;
 use tribunal_cluster::outputs::rotation::LogFollower;
 use tribunal_nemesis::{LogPattern, Node};
 
@@ -27,7 +28,7 @@ impl LogWatch {
     pub fn begin(&mut self, patterns: &[LogPattern]) {
         self.patterns.clear();
         self.matches.clear();
-        self.read_new_lines();
+        self.logs.iter_mut().for_each(|(_, log)| log.skip_to_end());
 
         for pattern in patterns {
             if self.patterns.iter().all(|(known, _)| known != pattern) {
@@ -48,8 +49,9 @@ impl LogWatch {
 
     fn read_new_lines(&mut self) {
         let is_last = false;
+        let may_matter = |lines: &[u8]| may_show(lines, self.patterns.iter().map(|it| &it.1));
         for (node, log) in &mut self.logs {
-            log.read(is_last, &mut |line, _, _| {
+            log.read(is_last, &may_matter, &mut |line, _, _| {
                 // The harness writes a marker into the log at each start. Match only the node's own
                 // text.
                 let Some(line) = without_marker(line) else {

@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
 use tribunal_adapter::log_index;
+use tribunal_adapter::log_limit::LogCuts;
 use tribunal_nemesis::Outcome;
 use tribunal_nemesis::process::{Exit, ExitEvent, ExitRequest};
 use tribunal_plan::testing::planned;
 use tribunal_record::course::{MinorityLoss, NoRecovery, UserOrders};
 use tribunal_record::digests::{Digests, Replica, ReplicaLag, StateDifference};
 use tribunal_record::executions::{TestEnd, TestStage};
+use tribunal_record::findings::{CutLog, LogGap};
 use tribunal_record::in_doubt::{BlockedTxns, OpenTxns, Termination};
 use tribunal_record::recovery::OperationKind::{Named, Read, Write};
 use tribunal_report::run_screen;
@@ -221,6 +223,32 @@ fn evidence_outside_the_history_makes_the_run_unknown() {
         .findings
         .add_unreadable("{", "n1", Path::new("sdk.jsonl"));
     assert_all("assertions", Unknown, vec![(torn, "could not be read")]);
+}
+
+#[test]
+fn a_log_that_was_not_searched_completely_is_not_valid() {
+    let mut cut = run();
+    let mut cuts = LogCuts::default();
+    cuts.may_hide_panic = true;
+    let (node, file) = (Some(1), "log".into());
+    cut.record
+        .findings
+        .cut_logs
+        .push(CutLog { node, file, cuts });
+    assert_all("crash", Unknown, vec![(cut, "cut unsearched")]);
+
+    let mut skipped = run();
+    let declaration = AssertionEvent {
+        kind: AssertionKind::LogNever,
+        message: "two leaders".to_owned(),
+        place: None,
+        details: "".into(),
+        outcome: AssertionOutcome::Declared,
+    };
+    let findings = &mut skipped.record.findings;
+    findings.add(declaration, "", Path::new(""), Instant::now());
+    findings.add_gap(1, "log".into(), LogGap::Skipped);
+    assert_all("log-lines", Unknown, vec![(skipped, "grew faster")]);
 }
 
 #[test]

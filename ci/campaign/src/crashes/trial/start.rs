@@ -5,7 +5,7 @@
 //! that time runs out, it is an *early timeout*. A violation is later confirmed by a start with the
 //! full limit.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -84,7 +84,10 @@ impl TrialCluster {
         let nodes = live.nodes();
         // Discard the logs, exits and events of earlier starts.
         for node in &nodes {
-            File::create(self.folder.node(*node).join("log"))?;
+            // Only a new file tells the limit on logs that the log has begun again.
+            let log = self.folder.node(*node).join("log");
+            let _ = fs::remove_file(&log);
+            File::create(log)?;
         }
         self.running.take_exits();
         self.events.try_iter().for_each(drop);

@@ -22,6 +22,11 @@ pub(crate) struct Inventory<'a> {
 }
 
 impl<'a> Service<'a> {
+    /// Returns all probes of a node.
+    pub fn probes(self) -> Vec<&'a NodeProbe> {
+        self.inventory().probes
+    }
+
     pub(crate) fn inventory(self) -> Inventory<'a> {
         let Service {
             placement,
