@@ -10,6 +10,7 @@ use crate::support::{TestFolder, command, is_invalid, json, json_until, note_rep
 
 const SNAPSHOT_STORE: &str = include_str!("crashes.py");
 const LOG_STORE: &str = include_str!("crashes_log.py");
+const TIMES_STORE: &str = include_str!("crashes_times.py");
 const QUEUE_STORE: &str = include_str!("crashes_queue.py");
 
 /// Creates the store of `adapter new`, or a store with this server and this way to keep data.
@@ -180,8 +181,70 @@ fn hanging_verdict(way: &str, hang: [&str; 2], is_enough: fn(&Value) -> bool) ->
     (code, report)
 }
 
+#[test]
+fn power_failures_are_refused_on_a_disk_in_memory() {
+    let folder = TestFolder::new();
+    let system = set_up(folder.path(), None).swap_remove(1);
+    let out = tempfile::tempdir_in("/dev/shm").unwrap();
+    let out = ["--out", out.path().to_str().unwrap()];
+
+    for words in [
+        &["crashes", &system][..],
+        &[
+            "run",
+            &system,
+            "--faults",
+            "power-loss",
+            "--beyond-contract",
+        ],
+    ] {
+        let (code, _, stderr) = json(&[words, &out].concat());
+        assert_eq!(code, 254, "{stderr}");
+        assert!(stderr.contains("is in memory"), "{stderr}");
+    }
+}
+
+mod needs_switch {
+    use std::process::Command;
+
+    use super::*;
+    use crate::support::done;
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
+    fn a_full_disk_is_no_failure_of_the_harness() {
+        for size in ["16k", "64k", "128k"] {
+            let folder = TestFolder::new();
+            let script = format!(
+                r#"mount -t tmpfs -o size={size} none "$1" && exec "$0" crashes raft --writes 400 --out "$1""#
+            );
+            let mut unshare = Command::new("unshare");
+            unshare.args(["--mount", "--map-root-user", "sh", "-c", &script]);
+            unshare
+                .arg(env!("CARGO_BIN_EXE_tribunal"))
+                .arg(folder.path());
+
+            let done = done(&unshare.output().unwrap());
+            assert_eq!(done.code, 254, "{size}: {}{}", done.stdout, done.stderr);
+        }
+    }
+}
+
 mod sweeps {
     use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
+    fn a_store_that_goes_by_the_times_of_its_files_is_valid() {
+        for way in ["descriptor", "path", "write"] {
+            let folder = TestFolder::new();
+            let mut words = set_up(folder.path(), Some((TIMES_STORE, way)));
+            set_writes(&mut words, 4);
+
+            let (code, report) = run(&words, &["--workload-only", "--one-round"]);
+            assert_eq!(code, 0, "{way}: {report}");
+        }
+    }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]

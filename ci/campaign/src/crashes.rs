@@ -44,7 +44,7 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
 use tribunal_adapter::stack::Duty;
-use tribunal_cluster::{NetUse, prepare_machine};
+use tribunal_cluster::{NetUse, prepare_machine, real_disk};
 use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 use tribunal_plan::UserOptions;
 use tribunal_plan::folder::{BY_CRASHES, RunFolder};
@@ -122,6 +122,9 @@ pub fn run(
     // has all nodes of the manifest.
     let (plan, whole_cluster) = resolve(options)?;
     targets::check_names(&plan.system, &search_options.targets)?;
+    if search_options.model != DiskModel::Kill {
+        real_disk::check(&plan.system.info, out)?;
+    }
     let plan = prepare_machine(plan, NetUse::Crashes)?;
     // A *private machine* gives a cluster's thread its own mounts and boot id. That needs a user
     // namespace, which a process can only enter while it has one thread. So ask for it now.

@@ -24,7 +24,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_violation_in_the_middle_of_a_long_log_is_found() {
         for (line, cause) in [
-            ("ASSERTION FAILED", "ASSERTION FAILED"),
+            ("ASSERTION FAILED", "n1 logged"),
             ("thread 'x' panicked at a.rs:1:1:", "n1 panicked"),
         ] {
             let script = format!("{}; echo \"{line}\"; {}", flood(12), flood(44));
@@ -32,7 +32,7 @@ mod sweeps {
             let (code, report) = system.run(&[], &["-n", "1", "--", "true"]);
 
             assert_eq!(code, 1, "{report}");
-            assert!(report["reason"].to_string().contains(cause), "{report}");
+            assert!(report["checks"].to_string().contains(cause), "{report}");
             assert!(report["notes"].to_string().contains("were cut"), "{report}");
             assert!(log_size(&system) < LIMIT);
         }

@@ -1,6 +1,6 @@
 //! The temporary folder of a test.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, thread};
 
@@ -12,13 +12,22 @@ const KEEP_VARIABLE: &str = "KEEP_FAILED_TESTS_IN";
 
 pub struct TestFolder(TempDir);
 
+/// Returns a temporary folder on a disk, which power failures need. Many hosts keep `/tmp` in
+/// memory.
+fn parent_folder() -> PathBuf {
+    if tribunal_cluster::real_disk::is_in_memory(&env::temp_dir()) {
+        return "/var/tmp".into();
+    }
+    env::temp_dir()
+}
+
 impl TestFolder {
     pub fn new() -> TestFolder {
-        TestFolder(TempDir::new().expect("a temporary folder"))
+        TestFolder::with_prefix(".tmp")
     }
 
     pub fn with_prefix(prefix: &str) -> TestFolder {
-        TestFolder(TempDir::with_prefix(prefix).expect("a temporary folder"))
+        TestFolder(TempDir::with_prefix_in(prefix, parent_folder()).expect("a temporary folder"))
     }
 
     pub fn path(&self) -> &Path {

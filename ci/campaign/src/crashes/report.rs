@@ -75,6 +75,8 @@ pub struct CrashReport {
     untried: Option<Untried>,
     /// The smallest case of each likely cause, the smallest first.
     pub cases: Vec<CrashCase>,
+    /// The number of violations of further causes, which have no room in `cases`.
+    unlisted_violations: u64,
     pub notes: Vec<String>,
     /// The fault that the violations need, if the system does not claim to survive it. This field
     /// and the next two belong to the module `contract`.
@@ -98,6 +100,11 @@ pub struct ServiceCoverage {
     /// The number of the service's crash points that were tried.
     pub crash_points: usize,
     pub all_crash_points: usize,
+}
+
+fn count_violations(cases: &[CrashCase]) -> u64 {
+    let counted = cases.iter().filter(|it| it.is_counted);
+    counted.map(|it| it.count).sum()
 }
 
 fn disk_model_name(model: DiskModel) -> &'static str {
@@ -139,8 +146,9 @@ impl CrashReport {
         }
         self.cases.push(case);
         self.cases.sort_by_key(CrashCase::size);
-        // The groups that are dropped no longer count among the violations.
-        self.cases.truncate(CASES_MAX);
+
+        let dropped = self.cases.split_off(self.cases.len().min(CASES_MAX));
+        self.unlisted_violations += count_violations(&dropped);
     }
 
     /// Records the work that was left when the time was up. The verdict can still be valid, but
@@ -162,8 +170,8 @@ impl CrashReport {
 
     /// Returns a text such as `3 violations`, for the counted cases.
     pub fn violations(&self) -> String {
-        let counted = self.cases.iter().filter(|it| it.is_counted);
-        plural(counted.map(|it| it.count).sum::<u64>(), "violation")
+        let total = count_violations(&self.cases) + self.unlisted_violations;
+        plural(total, "violation")
     }
 
     /// Returns the verdict without regard to the contract, which only `print` applies.
@@ -205,5 +213,27 @@ impl CrashReport {
     /// whose time was up before its writes has none either, but has `untried` set.
     fn is_replay(&self) -> bool {
         self.writes == 0 && self.untried.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_total_has_the_violations_that_are_not_listed() {
+        let mut report = CrashReport::default();
+        for cause in ["a", "b", "c", "d", "e", "f", "g"] {
+            let fields = json!({
+                "crash": "", "node": 0, "model": "ext4", "calls": [], "says": cause,
+                "witness": null, "count": 2, "is_counted": true, "kept": null,
+            });
+            report.add(serde_json::from_value(fields).unwrap());
+        }
+
+        assert_eq!(report.cases.len(), CASES_MAX);
+        assert_eq!(report.violations(), "14 violations");
     }
 }

@@ -223,7 +223,8 @@ impl<'a> Search<'a> {
     /// Returns the restart for a trial, or `None` if it can share the restart of another trial with
     /// the same disk. The trial then waits for that result, or is checked against it at once.
     fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
-        let files = disk.image.fingerprints(&self.run.recording.folders);
+        let contents = disk.image.fingerprints(&self.run.recording.folders);
+        let files = (contents, disk.image.fingerprint_of_times());
         // If reads may lag, a restart waits until they show the acknowledged writes. It can then be
         // shared only by crashes after the same writes.
         let workload = self.run.plan.load.workload;

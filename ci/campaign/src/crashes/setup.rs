@@ -15,6 +15,8 @@
 //! boot id. The nodes then see a new boot id after a simulated power failure, and several disks can
 //! be tried at the same time.
 
+use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
@@ -30,7 +32,7 @@ use tribunal_plan::fault_flags::FaultsArg;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::node_counts::NodesArg;
 use tribunal_plan::{Plan, UserOptions};
-use tribunal_terminal::exit::first_lines;
+use tribunal_terminal::exit::{first_lines, usage};
 use tribunal_terminal::interrupt::{Interrupt, OutOfTime, new_runtime};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::plural;
@@ -52,7 +54,7 @@ pub struct CrashSetup {
     pub model: DiskModel,
     /// The result of asking for the right to create private machines. The caller has asked already,
     /// because a process can do so only before it has threads.
-    pub rights: std::io::Result<()>,
+    pub rights: io::Result<()>,
     /// Set if the command has `--for`.
     pub time_budget: Option<TimeBudget>,
 }
@@ -82,6 +84,23 @@ impl CrashSetup {
     /// Starts the cluster, lets `work` fill in the report, and stops the cluster. `on_interrupt` is
     /// the message for Ctrl-C, which says what the command does next.
     pub fn with_cluster(
+        self,
+        on_interrupt: &'static str,
+        work: impl FnOnce(&Runtime, &mut TrialCluster, CrashReport) -> anyhow::Result<CrashReport>,
+    ) -> anyhow::Result<CrashReport> {
+        let shown = self.folder.shown().to_owned();
+        let result = self.start_and_work(on_interrupt, work);
+
+        // A full disk causes all kinds of errors and crashes, so look for that cause first.
+        if result.is_err()
+            && let Ok(folder) = RunFolder::open(&shown)
+        {
+            folder.check_space()?;
+        }
+        result.map_err(|error| blame_full_disk(error, &shown))
+    }
+
+    fn start_and_work(
         self,
         on_interrupt: &'static str,
         work: impl FnOnce(&Runtime, &mut TrialCluster, CrashReport) -> anyhow::Result<CrashReport>,
@@ -132,6 +151,21 @@ impl CrashSetup {
     }
 }
 
+/// Turns an error from a full disk into the user's. The space may be free again, because the extra
+/// clusters have removed their folders.
+fn blame_full_disk(error: anyhow::Error, folder: &Path) -> anyhow::Error {
+    let mut causes = error
+        .chain()
+        .filter_map(|it| it.downcast_ref::<io::Error>());
+    if !causes.any(|it| matches!(it.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)) {
+        return error;
+    }
+    usage(format!(
+        "{error:#}: the disk of {} is full. Free some space, or choose another folder with --out",
+        folder.display()
+    ))
+}
+
 /// Waits until the cluster serves, and falls back on `whole_cluster` if it does not. Many Raft
 /// implementations count votes only when one arrives, and so never elect a single node. No manifest
 /// shows that.
@@ -177,7 +211,7 @@ fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
 /// Moves this thread to a private machine. If that fails, a note says what the command cannot do. A
 /// real power failure changes the boot id, and some stores check their files only then.
 fn enter_machine(
-    rights: std::io::Result<()>,
+    rights: io::Result<()>,
     folder: &RunFolder,
     report: &mut CrashReport,
 ) -> Option<PrivateMachine> {

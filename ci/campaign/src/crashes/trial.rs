@@ -244,6 +244,7 @@ impl TrialCluster {
                 StartEnd::Interrupted => return Ok(None),
                 StartEnd::Served(answers) => answers,
                 StartEnd::Failed(failure) => {
+                    self.folder.check_space()?;
                     restart.failure = Some(failure);
                     restart.refusal = self.recorder.refusal();
                     break;

@@ -26,6 +26,7 @@ use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::{Whence, lseek};
 
 use super::attributes::{self, Attributes};
+use super::times::Times;
 use crate::disk::calls::{EMPTY, FileId, PAGE};
 
 /// The number of a file or folder in [`DiskImage::inodes`].
@@ -57,6 +58,8 @@ pub enum Change {
     Names(Vec<NameChange>),
     /// The new value of an extended attribute, or its removal.
     Attribute(CString, Option<Vec<u8>>),
+    /// The times of a file changed, and nothing else.
+    Times(Times),
     /// A sync of the range `bytes`. It covers only the first `began` steps of the recording, which
     /// are those before its start. It changes nothing in an image.
     Sync { bytes: Range<u64>, began: usize },
@@ -85,6 +88,7 @@ pub struct Inode {
     /// The target, if this is a symbolic link.
     pub target: Option<PathBuf>,
     pub attributes: Attributes,
+    pub times: Times,
 }
 
 /// The data folders of all nodes.
@@ -280,6 +284,7 @@ impl DiskImage {
         let mut inode = Inode {
             mode: metadata.mode(),
             owner: Some((metadata.uid(), metadata.gid())),
+            times: Times::of(&metadata),
             target: fs::read_link(path).ok(),
             ..Inode::default()
         };
@@ -315,7 +320,14 @@ impl DiskImage {
             fs::remove_dir_all(folder)?;
         }
 
-        self.create(self.list(folders), BTreeMap::new())
+        let paths = self.list(folders);
+        self.create(paths.clone(), BTreeMap::new())?;
+
+        // The times come last, because a new file changes those of its folder.
+        for (path, id) in paths {
+            self.inodes[id].times.write(&path)?;
+        }
+        Ok(())
     }
 
     /// Creates `paths` on the real disk. Each folder must come before its content. `written` has a
@@ -372,6 +384,16 @@ impl DiskImage {
         fingerprints.collect()
     }
 
+    /// Returns a hash of the times at which all files were modified. These are not part of
+    /// [`DiskImage::fingerprints`].
+    pub fn fingerprint_of_times(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for (_, id) in self.list(&vec![PathBuf::new(); self.roots.len()]) {
+            self.inodes[id].times.modified.hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
     /// Returns every path with its inode, each folder before its content.
     pub(super) fn list(&self, folders: &[PathBuf]) -> Vec<(PathBuf, InodeId)> {
         let mut all: Vec<_> = folders.iter().cloned().zip(self.roots.clone()).collect();
@@ -419,6 +441,7 @@ impl DiskImage {
                 inode.attributes.insert(name.clone(), value.clone());
             }
             Change::Attribute(name, None) => drop(inode.attributes.remove(name)),
+            Change::Times(times) => inode.times = *times,
             Change::Sync { .. } => {}
         }
     }

@@ -27,6 +27,7 @@ mod recording;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod times;
 
 pub use dependencies::DiskModel;
 pub(crate) use image::InodeId;

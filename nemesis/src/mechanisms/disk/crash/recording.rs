@@ -32,6 +32,7 @@
 //! |---|---|
 //! | `files`, `layers` | finds the recorded file that a call concerns, and adds new files |
 //! | `steps` | adds the steps of a call |
+//! | `step_times` | the modification time that each step leaves |
 //! | `watched` | files that change without a call, as mapped files do |
 //! | `undo_log`, `backups`, `write_back` | the bookkeeping of an undo log |
 //! | `real_files`, `power_failure` | checks an undo log against the real files, and undoes it there |
@@ -41,6 +42,7 @@ mod files;
 mod layers;
 mod power_failure;
 mod real_files;
+mod step_times;
 mod steps;
 mod undo_log;
 mod watched;
@@ -56,6 +58,7 @@ pub(crate) use self::power_failure::{DiskLoss, LossExtent};
 use self::undo_log::UndoLog;
 use self::watched::WatchedFile;
 use super::image::{Change, DiskImage, InodeId};
+use super::times::FileTime;
 use crate::disk::calls::FileId;
 
 pub(crate) const REFUSED: &str =
@@ -100,6 +103,8 @@ pub struct Recording {
     pub(super) latest: DiskImage,
     /// The files that can change without a call that shows the data, such as mapped files.
     pub(super) watched: BTreeMap<InodeId, WatchedFile>,
+    /// The files whose modification time in `latest` is an estimate.
+    pub(super) estimated_times: BTreeSet<InodeId>,
     /// Set if this recording is an undo log.
     pub(super) undo_log: Option<UndoLog>,
     /// The number of earlier recordings of the same recorder. By this, a delayed sync notices that
@@ -149,6 +154,8 @@ pub(super) struct Step {
     /// The file that the step changes. For a sync, `None` means all files.
     pub inode: Option<InodeId>,
     pub change: Change,
+    /// The modification time that the step gives to its file, or to the folders of its names.
+    pub modified: Option<FileTime>,
 }
 
 impl Recording {

@@ -62,8 +62,9 @@ impl Recording {
                     let bytes = &bytes[..(kept.end - kept.start) as usize];
                     let page = Page::new(&image.inodes[id].overwritten(kept.start, bytes));
                     image.apply(id, &Change::Page(written.clone(), page));
+                    step.apply_time_to(&mut image);
                 }
-                change if !crash.lost.contains(&index) => image.apply(id, change),
+                _ if !crash.lost.contains(&index) => step.apply_to(&mut image),
                 _ => {}
             }
         }

@@ -14,6 +14,7 @@ use std::path::Path;
 use super::Recording;
 use crate::disk::calls::{FileId, OpenFile};
 use crate::disk::crash::image::{Inode, InodeId, Owner};
+use crate::disk::crash::times::Times;
 
 impl Recording {
     /// Returns a path relative to the data folder of a node, or `None` if it is outside that
@@ -102,6 +103,7 @@ impl Recording {
         let id = self.find(node, path)?;
         if let Ok(about) = fs::symlink_metadata(path) {
             self.by_identity.insert(FileId::of(&about), id);
+            self.observe_times(id, &about);
         }
         Some(id)
     }
@@ -110,10 +112,13 @@ impl Recording {
     pub(crate) fn create(&mut self, mode: u32) -> InodeId {
         let inode = Inode {
             mode,
+            times: Times::now(),
             ..Inode::default()
         };
         self.first.inodes.add(inode.clone());
-        self.latest.inodes.add(inode)
+        let id = self.latest.inodes.add(inode);
+        self.estimated_times.insert(id);
+        id
     }
 
     /// Sets the owner of a file. Owners have no steps, so only `first` needs it: every disk after a
@@ -123,7 +128,7 @@ impl Recording {
     }
 
     /// Copies the current permissions and owner of `path` into the first image, because changes to
-    /// them are not recorded.
+    /// them are not recorded. Also corrects the estimate for its time.
     pub(in crate::mechanisms::disk::crash) fn copy_permissions(
         &mut self,
         id: InodeId,
@@ -135,6 +140,7 @@ impl Recording {
             // it is complete, and a crash can take the file back to before that.
             inode.mode = about.mode() | (inode.mode & 0o700);
             inode.owner = Some((about.uid(), about.gid()));
+            self.observe_times(id, &about);
         }
     }
 

@@ -20,19 +20,22 @@ use crate::disk::calls::PAGE;
 use crate::disk::crash::image::{Change, InodeId, NameChange, Page};
 
 impl Recording {
-    fn add_step(&mut self, inode: Option<InodeId>, change: Change) {
+    pub(super) fn add_step(&mut self, inode: Option<InodeId>, change: Change) {
         let call = self.calls.last_mut().expect("a call has begun");
         call.steps.end += 1;
         call.is_sync = matches!(change, Change::Sync { .. });
 
-        if let Some(id) = inode {
-            self.latest.apply(id, &change);
-        }
-        self.steps.push(Step {
+        let step = Step {
             node: call.node,
             inode,
+            modified: change.estimate_time(),
             change,
-        });
+        };
+        step.apply_to(&mut self.latest);
+        if step.modified.is_some() {
+            self.estimated_times.extend(step.modified_files());
+        }
+        self.steps.push(step);
     }
 
     /// Records a write that the node itself is about to make.

@@ -110,16 +110,30 @@ impl Recording {
         // Remember that the node has changed its folder, before the steps that show it are dropped.
         self.undo_log().has_changes = self.has_changes();
         let are_safe = self.find_safe_steps();
+        self.drop_outdated_times(&are_safe);
         for (step, is_safe) in take(&mut self.steps).into_iter().zip(are_safe) {
-            if !is_safe {
+            if is_safe {
+                step.apply_to(&mut self.first);
+            } else {
                 self.steps.push(step);
-            } else if let Some(id) = step.inode {
-                self.first.apply(id, &step.change);
             }
         }
         self.calls.clear();
         self.undo_log().steps_after_write_back = self.steps.len();
         self.free_pages();
+    }
+
+    /// Takes the time from each unsynced step whose file has a later time that is safe. A power loss
+    /// applies such a step after the safe one, and would turn the time back.
+    fn drop_outdated_times(&mut self, are_safe: &[bool]) {
+        let mut with_safe_time = BTreeSet::new();
+        for (step, is_safe) in self.steps.iter_mut().zip(are_safe).rev() {
+            if *is_safe {
+                with_safe_time.extend(step.modified_files());
+            } else if step.inode.is_some_and(|id| with_safe_time.contains(&id)) {
+                step.modified = None;
+            }
+        }
     }
 
     /// Returns for each step whether it is safe.
@@ -229,6 +243,7 @@ impl Recording {
         self.first.inodes.by_id.retain(|id, _| kept.contains(id));
         self.latest.inodes.by_id.retain(|id, _| kept.contains(id));
         self.by_identity.retain(|_, id| kept.contains(id));
+        self.estimated_times.retain(|id| kept.contains(id));
         let undo_log = self.undo_log();
         undo_log.backed_up.retain(|id, _| kept.contains(id));
         undo_log.dropped.retain(|(id, _)| kept.contains(id));

@@ -132,6 +132,10 @@ impl NodeCall<'_> {
             _ => names_after.push(self.name_after_call(&paths[0], before[0])),
         }
         self.recording.set_names(self.node, &names_after);
+
+        for folder in paths.iter().filter_map(|path| path.parent()) {
+            self.observe_times_at(folder);
+        }
     }
 
     /// Returns a path with the file that it names after the call, if the real data folder still has

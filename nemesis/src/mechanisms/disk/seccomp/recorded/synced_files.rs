@@ -28,6 +28,7 @@ const NOTHING_SYNCED_NOTE: &str =
 struct SyncedRange {
     /// The synced file, or `None` for all files.
     inode: Option<InodeId>,
+    path: Option<PathBuf>,
     name: String,
     bytes: Range<u64>,
 }
@@ -126,8 +127,14 @@ impl NodeCall<'_> {
             }
         };
 
+        let changes_before = self.recording.begin_sync(ranges.iter().map(|it| it.inode));
+        // The last changes of a mapped file have only just been found.
+        for path in ranges.iter().filter_map(|range| range.path.as_deref()) {
+            self.observe_times_at(path);
+        }
+
         Some(PendingSync {
-            changes_before: self.recording.begin_sync(ranges.iter().map(|it| it.inode)),
+            changes_before,
             ranges,
             generation: self.recording.generation,
         })
@@ -160,6 +167,7 @@ impl NodeCall<'_> {
         Some(SyncedRange {
             inode: Some(id),
             name: self.name(&path),
+            path: Some(path),
             bytes: WHOLE_FILE,
         })
     }
@@ -180,6 +188,7 @@ impl NodeCall<'_> {
         }
         Some(SyncedRange {
             inode: Some(id),
+            path: Some(range.path),
             name,
             bytes: range.bytes,
         })
@@ -218,6 +227,7 @@ impl NodeCall<'_> {
 fn all_files() -> SyncedRange {
     SyncedRange {
         inode: None,
+        path: None,
         name: "all files".to_owned(),
         bytes: WHOLE_FILE,
     }

@@ -91,7 +91,12 @@ impl NodeCall<'_> {
         let text = format!("write {size} bytes at {offset} of {name}");
         self.recording.add_call(self.node, text, Some(time));
         match writer {
-            Writer::Harness(_) => self.recording.add_pages(id, offset, &bytes),
+            Writer::Harness(_) => {
+                self.recording.add_pages(id, offset, &bytes);
+                if let Some(real) = file.metadata() {
+                    self.recording.observe_write(id, &real);
+                }
+            }
             Writer::Node => self.recording.add_pages_in_advance(id, offset, &bytes),
         }
         if open_flags & O_DSYNC != 0 || write.flags & SYNCS_AT_ONCE != 0 {

@@ -15,13 +15,15 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::calls::PAGE;
 use crate::disk::crash::image::{DiskImage, Inode, InodeId};
+use crate::disk::crash::times::Times;
 use crate::disk::crash::{Recording, attributes};
 
 /// The temporary folder for the hard links of `restore_names`.
 const LINK_FOLDER: &str = ".tribunal-power-failure";
 
 impl Recording {
-    /// Restores the content of the real files to that of `disk`, and then their names.
+    /// Restores the content of the real files to that of `disk`, then their names, and then their
+    /// times.
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
         // The pages that unsynced calls have touched, by file. Only these can differ from `disk`.
         // The caller discards the undo log afterwards, so they can be moved out of it.
@@ -29,6 +31,8 @@ impl Recording {
         // The inode at each path, in the real files and after the power failure.
         let current = BTreeMap::from_iter(self.latest.list(&self.folders));
         let target = BTreeMap::from_iter(disk.list(&self.folders));
+
+        let real_times = read_times(&current);
 
         // Skip files that `disk` does not have. Such a file may have a hard link outside the data
         // folder, whose content must not change.
@@ -45,11 +49,30 @@ impl Recording {
             }
         }
 
-        if current == target {
-            return Ok(());
+        if current != target {
+            restore_names(disk, &current, &target, &self.folders[0].join(LINK_FOLDER))?;
         }
-        restore_names(disk, &current, &target, &self.folders[0].join(LINK_FOLDER))
+
+        // The work above has changed times, also those of files that have lost nothing. Such a file
+        // gets its real times back, because another program may have set them.
+        for (path, id) in &target {
+            let mut times = disk.inodes[*id].times;
+            if times == self.latest.inodes[*id].times {
+                times = real_times.get(id).copied().unwrap_or(times);
+            }
+            if Times::of(&path.symlink_metadata()?) != times {
+                times.write(path)?;
+            }
+        }
+        Ok(())
     }
+}
+
+fn read_times(paths: &BTreeMap<PathBuf, InodeId>) -> BTreeMap<InodeId, Times> {
+    let times = paths
+        .iter()
+        .filter_map(|(path, id)| Some((*id, Times::of(&path.symlink_metadata().ok()?))));
+    times.collect()
 }
 
 /// Gives a real file the size of `inode`, and its content in the pages with these numbers.

@@ -312,3 +312,32 @@ fn a_busy_file_without_syncs_reaches_the_disk_and_a_quiet_one_does_not() {
     let quiet = store.undo_log.find(0, &store.data.join("b")).unwrap();
     assert_eq!(store.undo_log.first.inodes[quiet].size, 0);
 }
+
+#[test]
+fn a_power_failure_leaves_each_file_with_the_time_of_its_content() {
+    let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1000);
+    for script in [
+        "write a 0 zz",
+        "resize a 0",
+        "delete a",
+        "rename a b",
+        "create b",
+    ] {
+        let mut store = Store::after("sync a");
+        let paths = [store.data.join("a"), store.data.clone()];
+        for path in &paths {
+            File::open(path).unwrap().set_modified(long_ago).unwrap();
+        }
+        store.undo_log.close_undo_log();
+        store.undo_log.open_undo_log();
+
+        store.run(script);
+        let mut rng = FaultRng(stream(1, "test"));
+        store
+            .undo_log
+            .lose_power(LossExtent::All, &mut rng)
+            .unwrap();
+        let times = paths.map(|path| path.metadata().unwrap().modified().unwrap());
+        assert_eq!(times, [long_ago; 2], "{script}");
+    }
+}
