@@ -235,8 +235,8 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_store_that_goes_by_the_times_of_its_files_is_valid() {
-        for way in ["descriptor", "path", "write"] {
+    fn a_store_that_goes_by_the_metadata_of_its_files_is_valid() {
+        for way in ["descriptor", "path", "write", "permissions"] {
             let folder = TestFolder::new();
             let mut words = set_up(folder.path(), Some((TIMES_STORE, way)));
             set_writes(&mut words, 4);

@@ -1,4 +1,4 @@
-"""A store with two snapshots, of which the one with the later time wins. Its last argument says how it sets that time."""
+"""A store with two snapshots, of which the newer wins. Its last argument says how it marks that one."""
 import json
 import os
 import socketserver
@@ -10,7 +10,7 @@ os.chdir(data)
 
 
 def stamp(slot):
-    return os.stat(slot).st_mtime_ns
+    return os.stat(slot).st_mode if way == "permissions" else os.stat(slot).st_mtime_ns
 
 
 def save():
@@ -23,6 +23,8 @@ def save():
             os.utime(new.fileno(), (0, store["version"]))
         elif way == "path":
             os.utime("new", (0, store["version"]))
+        elif way == "permissions":
+            os.chmod("new", 0o600 + store["version"] % 64)
         os.fsync(new.fileno())
     os.rename("new", slot)
     os.fsync(folder)

@@ -8,6 +8,7 @@ mod floods;
 mod invariants;
 mod large_datagrams;
 mod multicast;
+mod reboots;
 mod templates;
 
 use std::fs;

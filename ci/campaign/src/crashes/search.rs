@@ -224,7 +224,7 @@ impl<'a> Search<'a> {
     /// the same disk. The trial then waits for that result, or is checked against it at once.
     fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
         let contents = disk.image.fingerprints(&self.run.recording.folders);
-        let files = (contents, disk.image.fingerprint_of_times());
+        let files = (contents, disk.image.fingerprint_of_metadata());
         // If reads may lag, a restart waits until they show the acknowledged writes. It can then be
         // shared only by crashes after the same writes.
         let workload = self.run.plan.load.workload;

@@ -106,6 +106,9 @@ pub struct FaultyDisk {
     /// | `recorded` | that of `tribunal crashes`, which keeps every call of all nodes |
     /// | `without_account` | none |
     recorded: Option<RecordedNode>,
+    /// The file with the boot id that the node sees. Each power loss writes it.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+    boot_id: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -146,6 +149,7 @@ impl FaultyDisk {
             changed: Condvar::new(),
             reached: watch::Sender::new(false),
             recorded: Some(RecordedNode { recorder, node: 0 }),
+            boot_id: None,
         }
     }
 
@@ -156,6 +160,21 @@ impl FaultyDisk {
             recorded: None,
             ..self
         }
+    }
+
+    /// Gives the node a new boot id after each power loss, if this process may create mounts. Some
+    /// stores check their files only then. The id is kept in this file.
+    pub fn with_boot_id(self, file: PathBuf) -> FaultyDisk {
+        FaultyDisk {
+            boot_id: Some(file),
+            ..self
+        }
+    }
+
+    /// Returns the file with the node's own boot id, once the node has lost power.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn boot_id(&self) -> Option<&std::path::Path> {
+        self.boot_id.as_deref().filter(|file| file.exists())
     }
 
     /// Also intercepts the calls that create, rename and delete files, and counts all calls. A
@@ -235,6 +254,11 @@ impl FaultyDisk {
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
+        #[cfg(target_os = "linux")]
+        if let Some(file) = &self.boot_id {
+            std::fs::write(file, crash::generate_boot_id()?)?;
+        }
+
         let why = match (self.unseen(), self.undo_log()) {
             (None, Some(mut undo_log)) => return undo_log.lose_power(extent, rng),
             (Some(why), _) => why,

@@ -114,7 +114,8 @@ impl LogFollower {
 
     /// Returns the number of bytes of the node's output that have been read.
     pub fn output_offset(&self) -> u64 {
-        let output = self.files.values().find(|log| log.path == self.output);
+        let mut current = self.files.values().filter(|log| !log.is_rotated);
+        let output = current.find(|log| log.path == self.output);
         output.map_or(0, |log| log.tail.offset())
     }
 

@@ -38,6 +38,11 @@ impl ClusterStart<'_> {
         if needs.trigger_points {
             disk = disk.with_moments();
         }
+        // A container mounts a `/proc` of its own, and a built-in node reads no boot id.
+        let info = &self.plan.system.info;
+        if info.containers.is_none() && !info.is_built_in() {
+            disk = disk.with_boot_id(node.data.with_file_name("boot_id"));
+        }
         Some(disk)
     }
 

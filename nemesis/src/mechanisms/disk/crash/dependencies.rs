@@ -76,7 +76,7 @@ enum Chain<'a> {
     Name(InodeId, &'a OsStr),
     /// The size of a file.
     Size(Option<InodeId>),
-    /// The extended attributes and the times of a file.
+    /// The extended attributes, times and permissions of a file.
     Attributes(Option<InodeId>),
     /// The page of a file with this number.
     Page(Option<InodeId>, u64),
@@ -115,7 +115,7 @@ impl ChainLinks<'_> {
                 continued.push(Chain::Size(step.inode));
                 continued.extend(journal);
             }
-            Change::Attribute(..) | Change::Times(_) => {
+            Change::Attribute(..) | Change::Times(_) | Change::Mode(_) => {
                 continued.push(Chain::Attributes(step.inode));
                 continued.extend(journal);
             }

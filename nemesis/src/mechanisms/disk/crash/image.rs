@@ -60,6 +60,8 @@ pub enum Change {
     Attribute(CString, Option<Vec<u8>>),
     /// The times of a file changed, and nothing else.
     Times(Times),
+    /// The new `mode` of a file, with its permissions.
+    Mode(u32),
     /// A sync of the range `bytes`. It covers only the first `began` steps of the recording, which
     /// are those before its start. It changes nothing in an image.
     Sync { bytes: Range<u64>, began: usize },
@@ -188,7 +190,11 @@ impl Inode {
     /// Writes the attributes and then the permissions, which may forbid a change of attributes.
     fn write_metadata(&self, file: &File) -> io::Result<()> {
         attributes::write(file, &self.attributes)?;
-        file.set_permissions(Permissions::from_mode(self.mode & 0o7777))
+        file.set_permissions(Permissions::from_mode(self.permissions()))
+    }
+
+    pub fn permissions(&self) -> u32 {
+        self.mode & 0o7777
     }
 
     pub fn is_folder(&self) -> bool {
@@ -384,12 +390,13 @@ impl DiskImage {
         fingerprints.collect()
     }
 
-    /// Returns a hash of the times at which all files were modified. These are not part of
+    /// Returns a hash of the modification times and permissions of all files. These are not part of
     /// [`DiskImage::fingerprints`].
-    pub fn fingerprint_of_times(&self) -> u64 {
+    pub fn fingerprint_of_metadata(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         for (_, id) in self.list(&vec![PathBuf::new(); self.roots.len()]) {
-            self.inodes[id].times.modified.hash(&mut hasher);
+            let inode = &self.inodes[id];
+            (inode.times.modified, inode.permissions()).hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -442,6 +449,9 @@ impl DiskImage {
             }
             Change::Attribute(name, None) => drop(inode.attributes.remove(name)),
             Change::Times(times) => inode.times = *times,
+            // The harness must still be able to read a file, and to fill a folder.
+            Change::Mode(mode) if inode.is_folder() => inode.mode = mode | 0o700,
+            Change::Mode(mode) => inode.mode = mode | 0o400,
             Change::Sync { .. } => {}
         }
     }

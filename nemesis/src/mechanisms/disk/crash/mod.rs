@@ -35,6 +35,8 @@ pub(crate) use image::InodeId;
 pub(crate) use image::is_whiteout_at;
 pub use image::{DiskImage, Owner};
 pub use machine::PrivateMachine;
+#[cfg(target_os = "linux")]
+pub(crate) use machine::{enter_with_boot_id, generate_boot_id};
 pub use plan::{CrashPlan, CrashState};
 pub use recorder::CallRecorder;
 pub(crate) use recording::{DiskLoss, LossExtent, REFUSED};

@@ -176,7 +176,7 @@ impl CallRecorder {
         let mut recording = self.lock();
 
         for (path, id) in recording.latest.list(&recording.folders) {
-            recording.copy_permissions(id, &path);
+            recording.copy_metadata(id, &path);
         }
         recording.watched.clear();
 

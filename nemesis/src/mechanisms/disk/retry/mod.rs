@@ -18,20 +18,29 @@ use std::process::Command;
 /// The library; empty if the build could not compile it.
 static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/retry.so"));
 
+const NAME: &str = "retry.so";
+
 /// Saves the library in a folder, and lets a command and all its children load it.
 pub(crate) fn preload(command: &mut Command, folder: &Path) -> io::Result<()> {
-    let path = std::path::absolute(folder.join("retry.so"))?;
-    // Spaces and colons both separate the libraries in `LD_PRELOAD`, so such a path cannot be used.
-    if LIBRARY.is_empty() || path.to_string_lossy().contains([' ', ':']) {
+    let folder = std::path::absolute(folder)?;
+    // A colon separates the items of both variables below.
+    if LIBRARY.is_empty() || folder.to_string_lossy().contains(':') {
         return Ok(());
     }
 
     // A process that has mapped the file would crash if it were written again.
+    let path = folder.join(NAME);
     if !path.exists() {
         fs::write(&path, LIBRARY)?;
     }
 
-    append_to_variable(command, "LD_PRELOAD", path.into());
+    // A space also separates the libraries in `LD_PRELOAD`, so the loader must search for this one.
+    if folder.to_string_lossy().contains(' ') {
+        append_to_variable(command, "LD_LIBRARY_PATH", folder.into());
+        append_to_variable(command, "LD_PRELOAD", NAME.into());
+    } else {
+        append_to_variable(command, "LD_PRELOAD", path.into());
+    }
     // A program with AddressSanitizer refuses to start if another library is loaded first.
     append_to_variable(command, "ASAN_OPTIONS", "verify_asan_link_order=0".into());
     Ok(())
@@ -50,4 +59,21 @@ fn append_to_variable(command: &mut Command, name: &str, item: OsString) {
     }
     list.push(item);
     command.env(name, list);
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_library_is_loaded_from_a_folder_with_a_space() {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path().join("my runs");
+        fs::create_dir(&folder).unwrap();
+
+        let mut cat = Command::new("cat");
+        preload(&mut cat, &folder).unwrap();
+        let maps = cat.arg("/proc/self/maps").output().unwrap().stdout;
+        assert!(String::from_utf8_lossy(&maps).contains("my runs/retry.so"));
+    }
 }

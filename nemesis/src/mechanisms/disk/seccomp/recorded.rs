@@ -7,7 +7,7 @@
 //!
 //! | calls | performed by | recorded |
 //! |---|---|---|
-//! | writes; renames, links, deletions and new folders (*calls on names*); attributes and times | the harness, if it can | with their real result |
+//! | writes; renames, links, deletions and new folders (*calls on names*); attributes, times and permissions | the harness, if it can | with their real result |
 //! | opens, truncations, and writes that the harness cannot perform | the node | as if they succeed |
 //! | `mmap`, and copies by the kernel such as `sendfile` | the node | by *watching* the file: comparing it with the recording at later calls |
 //!
@@ -26,6 +26,7 @@ mod caller;
 mod layers;
 mod names;
 mod opens;
+mod permissions;
 mod synced_files;
 mod times;
 mod writes;
@@ -58,7 +59,7 @@ const NOT_A_SYNC_NOTE: &str = "sync_file_range does not count as a sync, as its 
 /// The flag with which `sync_file_range` waits for its writes, and so may be meant as a sync.
 const WAITS_FOR_WRITES: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
 
-/// The calls to record in addition to writes, syncs, and calls on names, attributes and times.
+/// The calls to record in addition to writes, syncs, and calls on names and metadata.
 /// `WithBits(3, MAP_SHARED)` selects the calls that have this flag in argument 3, counted from 0.
 const RECORDED: &[WatchedCall] = &[
     WatchedCall(SYS_ftruncate, Uses::All),
@@ -84,13 +85,13 @@ pub(super) struct NodeCall<'a> {
 
 /// Returns the calls that only a recorder needs.
 pub(super) fn further_calls() -> Vec<WatchedCall> {
-    let on_attributes = attributes::CALLS.map(|number| WatchedCall(number, Uses::All));
-    let on_times = Vec::from_iter(
-        times::CALLS
-            .iter()
-            .map(|it| WatchedCall(it.number, Uses::All)),
-    );
-    [RECORDED, &on_attributes, &on_times].concat()
+    let on_times = times::CALLS.iter().map(|it| &it.number);
+    let on_metadata = attributes::CALLS
+        .iter()
+        .chain(permissions::CALLS)
+        .chain(on_times);
+    let on_metadata = on_metadata.map(|number| WatchedCall(*number, Uses::All));
+    RECORDED.iter().copied().chain(on_metadata).collect()
 }
 
 /// Returns the reply to a call that the harness has performed with this result.
@@ -167,6 +168,9 @@ impl NodeCall<'_> {
         }
         if attributes::CALLS.contains(&call.number) {
             return self.change_attribute().unwrap_or(CallReply::Continue);
+        }
+        if permissions::CALLS.contains(&call.number) {
+            return self.change_permissions().unwrap_or(CallReply::Continue);
         }
         if let Some(kind) = times::CALLS.iter().find(|it| it.number == call.number) {
             return self.change_times(kind).unwrap_or(CallReply::Continue);

@@ -1,7 +1,9 @@
 //! The environment of a node on Linux: namespaces, and a signal when its parent ends.
 
+use std::ffi::CString;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use nix::sys::signal::{SigHandler, Signal, signal};
 use nix::sys::stat::Mode;
 use nix::unistd::{Pid, User, getegid, geteuid, getpid, getppid, write};
 
+use crate::mechanisms::disk::crash::enter_with_boot_id;
 use crate::mechanisms::process::NodeSetup;
 
 /// True if nodes die with the thread that started them. Otherwise they depend on the *guardian*, a
@@ -26,12 +29,17 @@ pub(in crate::mechanisms::process) struct Sandbox {
     harness: Pid,
     namespace: Option<Arc<OwnedFd>>,
     user: Option<FakeUser>,
+    /// The file with the boot id of a node that has lost power.
+    boot_id: Option<CString>,
 }
 
 impl Sandbox {
     pub fn new(setup: &NodeSetup) -> io::Result<Sandbox> {
         let fake = setup.user.as_deref().map(FakeUser::named).transpose()?;
+        let boot_id = setup.disk.as_ref().and_then(|disk| disk.boot_id());
+        let boot_id = boot_id.map(|file| CString::new(file.as_os_str().as_bytes()));
         Ok(Sandbox {
+            boot_id: boot_id.transpose()?,
             harness: getpid(),
             namespace: setup.namespace.clone(),
             user: fake.flatten(),
@@ -43,6 +51,10 @@ impl Sandbox {
     pub fn enter(&self) -> io::Result<()> {
         if let Some(namespace) = &self.namespace {
             setns(&**namespace, CloneFlags::CLONE_NEWNET)?;
+        }
+        if let Some(file) = &self.boot_id {
+            // Without namespaces, the node keeps the boot id of the host.
+            let _ = enter_with_boot_id(file);
         }
         if let Some(fake) = &self.user {
             fake.enter()?;

@@ -10,6 +10,7 @@
 //!   the original one, at the same time.
 //! - Killed servers leave shared memory behind, which would pile up on the host.
 
+use std::ffi::CStr;
 use std::fs::{self, File};
 use std::io;
 use std::net::IpAddr;
@@ -96,8 +97,19 @@ impl PrivateMachine {
 
     /// Changes the boot id.
     pub fn reboot(&self) -> io::Result<()> {
-        self.boot_id.write_all_at(&fs::read(RANDOM_ID)?, 0)
+        self.boot_id.write_all_at(&generate_boot_id()?, 0)
     }
+}
+
+pub(crate) fn generate_boot_id() -> io::Result<Vec<u8>> {
+    fs::read(RANDOM_ID)
+}
+
+/// Gives this process its own mounts, in which the boot id is the content of this file. Only makes
+/// system calls, so it is safe between fork and exec.
+pub(crate) fn enter_with_boot_id(file: &CStr) -> io::Result<()> {
+    unshare_mounts()?;
+    Ok(mount(Some(file), BOOT_ID, NONE, MsFlags::MS_BIND, NONE)?)
 }
 
 /// Gives this thread its own mounts, and hides them from all other threads.

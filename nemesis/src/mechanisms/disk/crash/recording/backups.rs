@@ -90,10 +90,10 @@ impl Recording {
         if !self.is_undo_log() || self.latest.inodes[id].target.is_some() {
             return;
         }
-        // Note the permissions now, because a deleted file must get them back if the deletion is
+        // Note the metadata now, because a deleted file must get that back if the deletion is
         // lost.
         if !path.is_symlink() {
-            self.copy_permissions(id, path);
+            self.copy_metadata(id, path);
         }
 
         // A watched file that is too large to compare has changes that no step describes.

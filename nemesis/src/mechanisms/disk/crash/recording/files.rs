@@ -127,20 +127,21 @@ impl Recording {
         self.first.inodes[id].owner = owner;
     }
 
-    /// Copies the current permissions and owner of `path` into the first image, because changes to
-    /// them are not recorded. Also corrects the estimate for its time.
-    pub(in crate::mechanisms::disk::crash) fn copy_permissions(
-        &mut self,
-        id: InodeId,
-        path: &Path,
-    ) {
-        let inode = &mut self.first.inodes[id];
-        if let Ok(about) = fs::symlink_metadata(path) {
+    /// Catches up with the metadata of the real file at `path`: its owner, its time, and any
+    /// permissions that no step has recorded, as in a container.
+    pub(in crate::mechanisms::disk::crash) fn copy_metadata(&mut self, id: InodeId, path: &Path) {
+        let Ok(about) = fs::symlink_metadata(path) else {
+            return;
+        };
+        self.set_owner(id, Some((about.uid(), about.gid())));
+        self.observe_times(id, &about);
+
+        if !self.has_permissions(id, about.mode()) {
             // The owner keeps every permission that it had. A store may make a file read-only once
             // it is complete, and a crash can take the file back to before that.
-            inode.mode = about.mode() | (inode.mode & 0o700);
-            inode.owner = Some((about.uid(), about.gid()));
-            self.observe_times(id, &about);
+            let mode = about.mode() | (self.first.inodes[id].mode & 0o700);
+            self.first.inodes[id].mode = mode;
+            self.latest.inodes[id].mode = mode;
         }
     }
 

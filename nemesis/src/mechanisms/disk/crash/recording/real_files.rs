@@ -48,8 +48,7 @@ impl Recording {
         // A step can only be undone if it was the last change to its file. So a file that differs
         // from the recording counts as synced. The reversed list has each folder after its content.
         for (path, id) in self.latest.list(&self.folders).into_iter().rev() {
-            // No step records a change of permissions, so take them from the real file.
-            self.copy_permissions(id, &path);
+            self.copy_metadata(id, &path);
             if path.symlink_metadata().is_err() {
                 self.forget_missing(id, &path);
             } else if !self.has_content_of(id, &path).unwrap_or(false) {

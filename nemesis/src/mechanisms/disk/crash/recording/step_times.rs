@@ -18,7 +18,9 @@ impl Change {
             Change::Page(..) | Change::Grow(_) | Change::Resize(_) | Change::Names(_) => {
                 Some(Times::now().modified)
             }
-            Change::Attribute(..) | Change::Times(_) | Change::Sync { .. } => None,
+            Change::Attribute(..) | Change::Mode(_) | Change::Times(_) | Change::Sync { .. } => {
+                None
+            }
         }
     }
 }
@@ -49,7 +51,7 @@ impl Step {
     pub(super) fn modified_files(&self) -> Vec<InodeId> {
         match &self.change {
             Change::Names(changes) => changes.iter().map(|it| it.folder).collect(),
-            Change::Attribute(..) | Change::Sync { .. } => Vec::new(),
+            Change::Attribute(..) | Change::Mode(_) | Change::Sync { .. } => Vec::new(),
             _ => Vec::from_iter(self.inode),
         }
     }

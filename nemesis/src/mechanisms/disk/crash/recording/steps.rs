@@ -103,6 +103,14 @@ impl Recording {
         self.add_step(Some(id), Change::Attribute(name, value));
     }
 
+    pub(crate) fn has_permissions(&self, id: InodeId, mode: u32) -> bool {
+        self.latest.inodes[id].permissions() == mode & 0o7777
+    }
+
+    pub(crate) fn set_permissions(&mut self, id: InodeId, mode: u32) {
+        self.add_step(Some(id), Change::Mode(mode));
+    }
+
     /// Records pending changes of watched files. Returns the number of steps so far, which a sync
     /// of `files` will cover if it begins now. `None` stands for all files.
     pub(crate) fn begin_sync(&mut self, files: impl IntoIterator<Item = Option<InodeId>>) -> usize {

@@ -47,6 +47,9 @@ impl Recording {
             if inode.attributes != self.latest.inodes[*id].attributes {
                 attributes::write(&File::open(path)?, &inode.attributes)?;
             }
+            if inode.permissions() != self.latest.inodes[*id].permissions() {
+                fs::set_permissions(path, Permissions::from_mode(inode.permissions()))?;
+            }
         }
 
         if current != target {

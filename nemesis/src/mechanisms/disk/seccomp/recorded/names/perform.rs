@@ -20,6 +20,7 @@ use nix::errno::Errno;
 use nix::libc::{AT_SYMLINK_FOLLOW, SYS_mkdirat, SYS_symlinkat, c_long, syscall};
 
 use super::c_path;
+use crate::container_paths::below;
 use crate::disk::container::ContainerView;
 use crate::disk::seccomp::system_call::{CWD, SystemCall};
 
@@ -31,10 +32,16 @@ impl SystemCall {
         folder_args: &[usize],
         paths: &[PathBuf],
     ) -> Option<nix::Result<c_long>> {
+        let is_link_from_descriptor = self.follows_link_source() && paths[0].starts_with("/proc");
         let path_for_harness = |(folder, path): (&usize, &PathBuf)| match self
             .container_path_nofollow(self.path_after(*folder))
         {
             Some((view, inside)) => c_path(&view.through_mounts(&inside)),
+            // A link cannot cross mounts, and the node's descriptor may be in mounts of its own.
+            None if is_link_from_descriptor && !path.starts_with("/proc") => c_path(&below(
+                Path::new(&format!("/proc/{}/root", self.thread)),
+                path,
+            )),
             None => c_path(path),
         };
         let c_paths: Vec<_> = folder_args
@@ -57,7 +64,7 @@ impl SystemCall {
         }
         // With `AT_EMPTY_PATH`, the source of a link is a descriptor of the node. `paths` then has
         // that descriptor's link in `/proc`, which the call must follow.
-        if self.follows_link_source() && paths[0].starts_with("/proc") {
+        if is_link_from_descriptor {
             a[4] = AT_SYMLINK_FOLLOW as u64;
         }
 
