@@ -41,22 +41,24 @@ pub fn client(access: Access, address: &str) -> OpHandler {
             Some(connection) => connection,
             None => log_in(&access, &at)?,
         };
-        let done = match transaction(&mut connection, &access, op) {
+        let done = transaction(&mut connection, &access, op);
+
+        // Keep the connection only if its transaction has certainly ended.
+        let has_transaction_ended = match &done {
+            Ok(_) | Err(OpError::Refused) => true,
+            // After an unknown outcome, the state of the connection is unknown too.
+            Err(OpError::Unknown(_)) => false,
+            Err(OpError::Failed(_)) => connection.query("ROLLBACK").is_ok(),
+        };
+        open = has_transaction_ended.then_some(connection);
+
+        match done {
             // A healthy server aborts conflicting transactions, so a conflict counts as a refusal.
             // The exception is a cas. A refused cas means that the key held another value, which a
             // conflict does not show.
             Err(OpError::Failed(why)) if why == CONFLICT && op.f != "cas" => Err(OpError::Refused),
             done => done,
-        };
-        // Keep the connection only if its transaction has certainly ended.
-        let has_transaction_ended = match &done {
-            Ok(_) => true,
-            // After an unknown outcome, the state of the connection is unknown too.
-            Err(OpError::Unknown(_)) => false,
-            Err(_) => connection.query("ROLLBACK").is_ok(),
-        };
-        open = has_transaction_ended.then_some(connection);
-        done
+        }
     })
 }
 
@@ -79,7 +81,23 @@ fn transaction(
 ) -> Result<Value, OpError> {
     let level = access.isolation.as_sql();
     execute(connection, &format!("BEGIN ISOLATION LEVEL {level}"))?;
-    let value = perform(connection, op)?;
+
+    match perform(connection, op) {
+        Ok(value) => commit(connection, access).map(|()| value),
+        // A refusal says what the transaction has read. A deposed primary still executes statements
+        // on its old data, so a refusal counts only once it has committed, like any read.
+        Err(OpError::Refused) => Err(match commit(connection, access) {
+            Ok(()) => OpError::Refused,
+            // The transaction has changed nothing, so the outcome of its commit does not matter.
+            Err(OpError::Unknown(why)) => OpError::Failed(why),
+            Err(failure) => failure,
+        }),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Sends the manifest's `before-commit`, and then `COMMIT`.
+fn commit(connection: &mut PgConnection, access: &Access) -> Result<(), OpError> {
     if let Some(statement) = &access.before_commit {
         execute(connection, statement)?;
     }
@@ -94,7 +112,7 @@ fn transaction(
         Ok(QueryResult {
             warning: Some(why), ..
         }) => Err(OpError::Unknown(format!("committed with a warning: {why}"))),
-        Ok(_) => Ok(value),
+        Ok(_) => Ok(()),
         Err(PgError::Refused(state, _)) if is_rolled_back(&state) => Err(conflict()),
         Err(PgError::Refused(_, why) | PgError::Lost(why)) => Err(OpError::Unknown(why)),
     }
@@ -119,7 +137,8 @@ fn is_rolled_back(state: &str) -> bool {
     state.starts_with("40") && state != "40003"
 }
 
-/// Executes the statements of an operation, without the `COMMIT`.
+/// Executes the statements of an operation, without the `COMMIT`. The error is `OpError::Refused`
+/// only if they have changed nothing.
 fn perform(connection: &mut PgConnection, op: &DriverOp) -> Result<Value, OpError> {
     let key = json_literal(&op.key);
     match (&*op.f, &op.value) {
@@ -136,7 +155,7 @@ fn perform(connection: &mut PgConnection, op: &DriverOp) -> Result<Value, OpErro
                     format!("UPDATE tribunal SET value = {new} WHERE key = {key} AND value = {old}")
                 }
             };
-            change_row(connection, &change)
+            change_row_or_refuse(connection, &change)
         }
         ("txn", Value::List(micros)) => {
             let done = micros.iter().map(|op| micro_op(connection, op));
@@ -228,12 +247,22 @@ fn upsert(
     change_row(connection, &upsert)
 }
 
-/// Executes a statement that should change one row. If it changes none, the operation is refused.
-fn change_row(connection: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
+/// Executes a statement that changes one row if its condition holds. Otherwise the operation is
+/// refused, so no change may come before this statement.
+fn change_row_or_refuse(connection: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
     // The tag ends with the number of changed rows, as in `UPDATE 0`.
-    match execute(connection, statement)?.tag.ends_with(" 0") {
-        true => Err(OpError::Refused),
-        false => Ok(Value::Null),
+    if execute(connection, statement)?.tag.ends_with(" 0") {
+        return Err(OpError::Refused);
+    }
+    Ok(Value::Null)
+}
+
+/// Executes a statement that must change one row. Otherwise the operation fails, which rolls its
+/// earlier changes back.
+fn change_row(connection: &mut PgConnection, statement: &str) -> Result<Value, OpError> {
+    match change_row_or_refuse(connection, statement) {
+        Err(OpError::Refused) => Err(OpError::Failed("a write changed no row".to_owned())),
+        done => done,
     }
 }
 
@@ -263,14 +292,14 @@ fn transfer(
         Some(Value::Int(number)) => *number,
         _ => 0,
     });
-    let balance = "CAST(value AS bigint)";
-    for (key, change) in [(from, -amount), (to, amount)] {
-        // The condition refuses a transfer that would overdraw the account.
-        let new = format!("UPDATE tribunal SET value = CAST({balance} + {change} AS text)");
-        let update = format!("{new} WHERE key = '{key}' AND {balance} + {change} >= 0");
-        change_row(connection, &update)?;
-    }
-    Ok(Value::Null)
+    change_row_or_refuse(connection, &balance_update(from, -amount))?;
+    change_row(connection, &balance_update(to, amount))
+}
+
+/// Returns the statement that changes the balance of an account, unless that would overdraw it.
+fn balance_update(key: i64, change: i64) -> String {
+    let new = format!("CAST(value AS bigint) + {change}");
+    format!("UPDATE tribunal SET value = CAST({new} AS text) WHERE key = '{key}' AND {new} >= 0")
 }
 
 /// A value's JSON as an SQL string literal.
@@ -304,43 +333,70 @@ mod tests {
         String::from_utf8(body).unwrap()
     }
 
-    /// Accepts a connection, and serves it until a statement begins with `at`. That statement gets
-    /// `answer`: a SQLSTATE, a warning, a command tag, or no response.
-    fn serve(server: &TcpListener, at: &str, answer: &str) {
+    /// Accepts a connection, and returns its statements. One that begins with the first text of a
+    /// pair in `answers` gets the second: a SQLSTATE, a warning, a command tag, or no response.
+    fn serve(server: &TcpListener, answers: &[(&str, &str)]) -> Vec<String> {
         let (mut stream, _) = server.accept().unwrap();
+        stream.set_nodelay(true).unwrap();
         hear(&mut stream);
         say(&mut stream, 'R', "\0\0\0\0");
         say(&mut stream, 'Z', "I");
+
+        let mut statements = Vec::new();
         let mut kind = [0];
         while stream.read(&mut kind).unwrap() == 1 {
-            let is_it = hear(&mut stream).starts_with(at);
-            match answer {
-                "" if is_it => return,
-                state if is_it && state.len() == 5 => {
+            let statement = hear(&mut stream);
+            let found = answers.iter().find(|(at, _)| statement.starts_with(at));
+            statements.push(statement);
+            match found.map_or("INSERT 0 1", |(_, answer)| answer) {
+                "" => break,
+                state if state.len() == 5 => {
                     say(&mut stream, 'E', &format!("SERROR\0C{state}\0Mno\0\0"));
                 }
-                "WARNING" if is_it => {
+                "WARNING" => {
                     say(&mut stream, 'N', "SWARNING\0C01000\0Monly locally\0\0");
                     say(&mut stream, 'C', "COMMIT\0");
                 }
-                done if is_it => say(&mut stream, 'C', &format!("{done}\0")),
-                _ => say(&mut stream, 'C', "INSERT 0 1\0"),
+                done => say(&mut stream, 'C', &format!("{done}\0")),
             }
             say(&mut stream, 'Z', "I");
         }
+        statements
+    }
+
+    /// Performs an operation at a server with these `answers`, as `serve` takes them. Returns the
+    /// kind of its outcome, and whether it sent `COMMIT`.
+    fn outcome_of(f: &str, value: &str, answers: &[(&str, &str)]) -> (&'static str, bool) {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = server.local_addr().unwrap().to_string();
+        let access = Access {
+            before_commit: Some("SELECT last()".to_owned()),
+            ..Access::default()
+        };
+        let op = DriverOp {
+            f: f.to_owned(),
+            value: parse_stored(value),
+            ..DriverOp::default()
+        };
+
+        std::thread::scope(|scope| {
+            let serving = scope.spawn(|| serve(&server, answers));
+            let outcome = match client(access, &node)(&op) {
+                Ok(_) => "Ok",
+                Err(OpError::Failed(_)) => "Failed",
+                Err(OpError::Refused) => "Refused",
+                Err(OpError::Unknown(_)) => "Unknown",
+            };
+            let statements = serving.join().unwrap();
+            (
+                outcome,
+                statements.iter().any(|it| it.starts_with("COMMIT")),
+            )
+        })
     }
 
     #[test]
     fn a_failure_is_certain_unless_a_commit_may_have_been() {
-        let server = TcpListener::bind("127.0.0.1:0").unwrap();
-        let node = server.local_addr().unwrap().to_string();
-        let write = DriverOp {
-            id: 1,
-            f: "write".to_owned(),
-            key: Value::Int(3),
-            value: Value::Int(5),
-            ..DriverOp::default()
-        };
         for (at, answer, expected) in [
             ("COMMIT", "COMMIT", "Ok"),
             ("COMMIT", "ROLLBACK", "Failed"),
@@ -352,48 +408,48 @@ mod tests {
             ("INSERT", "40P01", "Refused"),
             ("INSERT", "57P01", "Failed"),
             ("INSERT", "", "Failed"),
-            ("INSERT", "INSERT 0 0", "Refused"),
+            ("INSERT", "INSERT 0 0", "Failed"),
             ("SELECT last", "", "Failed"),
         ] {
-            std::thread::scope(|scope| {
-                scope.spawn(|| serve(&server, at, answer));
-                let access = Access {
-                    before_commit: Some("SELECT last()".to_owned()),
-                    ..Access::default()
-                };
-                let done = client(access, &node)(&write);
-                let outcome = match done {
-                    Ok(_) => "Ok",
-                    Err(OpError::Failed(_)) => "Failed",
-                    Err(OpError::Refused) => "Refused",
-                    Err(OpError::Unknown(_)) => "Unknown",
-                };
-                assert_eq!(outcome, expected, "{at}: {answer}");
-            });
+            let (outcome, _) = outcome_of("write", "5", &[(at, answer)]);
+            assert_eq!(outcome, expected, "{at}: {answer}");
         }
     }
 
     #[test]
     fn a_conflict_does_not_claim_that_a_cas_found_another_value() {
-        let server = TcpListener::bind("127.0.0.1:0").unwrap();
-        let node = server.local_addr().unwrap().to_string();
-        let cas = DriverOp {
-            f: "cas".to_owned(),
-            value: Value::List(vec![Value::Int(4), Value::Int(5)]),
-            ..DriverOp::default()
-        };
+        let (outcome, _) = outcome_of("cas", "[4,5]", &[("UPDATE", "40001")]);
+        assert_eq!(outcome, "Failed");
+    }
 
-        for (answer, is_mismatch) in [("40001", false), ("UPDATE 0", true)] {
-            std::thread::scope(|scope| {
-                scope.spawn(|| serve(&server, "UPDATE", answer));
-                let done = client(Access::default(), &node)(&cas);
-                assert_eq!(
-                    matches!(done, Err(OpError::Refused)),
-                    is_mismatch,
-                    "{done:?}"
-                );
-            });
+    const TRANSFER: &str = r#"{"from":1,"to":2,"amount":3}"#;
+
+    #[test]
+    fn a_refusal_counts_only_once_it_has_committed() {
+        let no_row = [("UPDATE", "UPDATE 0"), ("INSERT", "INSERT 0 0")];
+        for (f, value) in [
+            ("cas", "[4,5]"),
+            ("cas", "[null,5]"),
+            ("transfer", TRANSFER),
+        ] {
+            for (later, expected) in [
+                (("COMMIT", "COMMIT"), "Refused"),
+                (("SELECT last", "57014"), "Failed"),
+                (("COMMIT", "57014"), "Failed"),
+                (("COMMIT", "WARNING"), "Failed"),
+                (("COMMIT", ""), "Failed"),
+            ] {
+                let (outcome, _) = outcome_of(f, value, &[no_row[0], no_row[1], later]);
+                assert_eq!(outcome, expected, "{f} {value}: {later:?}");
+            }
         }
+    }
+
+    #[test]
+    fn half_a_transfer_is_never_committed() {
+        let credit = balance_update(2, 3);
+        let outcome = outcome_of("transfer", TRANSFER, &[(&credit, "UPDATE 0")]);
+        assert_eq!(outcome, ("Failed", false));
     }
 
     #[test]
