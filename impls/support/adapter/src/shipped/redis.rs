@@ -1,5 +1,5 @@
 //! The built-in driver for Redis, and for any server that speaks its protocol. Each client belongs
-//! to one node. Before each operation, it asks for the node's `ROLE`, which decides where the
+//! to one node. Before each operation, it asks for the node's role, which decides where the
 //! operation goes:
 //!
 //! | the node is | the operation |
@@ -47,9 +47,11 @@ struct RedisClient {
 
 struct Connection {
     stream: TcpStream,
-    /// The last response to `ROLE`; empty if the server knows no roles. The first word is the role.
-    /// For a Sentinel, the names of the masters that it watches follow.
+    /// The server's last role; empty if it knows no roles. The first word is the role. For a
+    /// Sentinel, the names of the masters that it watches follow.
     role: Vec<String>,
+    /// True if the server has refused `ROLE`, so that the role comes from `HELLO`.
+    lacks_role_command: bool,
     /// True if the server is part of a Redis Cluster. Such a server checks for each key whether it
     /// is the key's master.
     is_in_cluster: bool,
@@ -158,6 +160,7 @@ impl Connection {
         let mut opened = Connection {
             stream: log_in(access, at)?,
             role: Vec::new(),
+            lacks_role_command: false,
             is_in_cluster: false,
         };
         opened.update_role()?;
@@ -170,9 +173,16 @@ impl Connection {
 
     /// Asks the server for its current role.
     fn update_role(&mut self) -> Result<(), OpError> {
+        if self.lacks_role_command {
+            return self.update_role_by_hello();
+        }
         self.role = match call(&mut self.stream, &["ROLE"]) {
             Ok(role) => role.into_iter().flatten().collect(),
-            Err(OpError::Failed(why)) if why.contains("unknown command") => Vec::new(),
+            // `ROLE` is in the category `@dangerous`, which operators deny or rename.
+            Err(OpError::Failed(why)) if is_unavailable(&why) => {
+                self.lacks_role_command = true;
+                return self.update_role_by_hello();
+            }
             Err(failure) => return Err(failure),
         };
 
@@ -189,6 +199,44 @@ impl Connection {
         }
         Ok(())
     }
+
+    /// Takes the role from the response to `HELLO`, which every user of Redis 6 or later may send.
+    fn update_role_by_hello(&mut self) -> Result<(), OpError> {
+        // The 2 keeps the version of the protocol. Before Redis 6.2, `HELLO` needs it.
+        let hello = match call(&mut self.stream, &["HELLO", "2"]) {
+            Ok(hello) => hello,
+            // A server that offers neither command knows no roles.
+            Err(OpError::Failed(why)) if is_unavailable(&why) => return Ok(()),
+            Err(failure) => return Err(failure),
+        };
+
+        let mode = field_of(&hello, "mode");
+        self.is_in_cluster = mode.as_deref() == Some("cluster");
+        self.role = if mode.as_deref() == Some("sentinel") {
+            let masters = call(&mut self.stream, &["SENTINEL", "MASTERS"])?;
+            mode.into_iter().chain(field_of(&masters, "name")).collect()
+        } else {
+            Vec::from_iter(field_of(&hello, "role"))
+        };
+        Ok(())
+    }
+}
+
+/// Returns whether an error says that the server lacks a command, or denies it to this user.
+fn is_unavailable(error: &str) -> bool {
+    error.contains("unknown command") || has_code(error, "NOPERM")
+}
+
+fn has_code(error: &str, code: &str) -> bool {
+    let text = error.strip_prefix(ERROR_PREFIX);
+    text.is_some_and(|text| text.split(' ').next() == Some(code))
+}
+
+/// Returns the first value with this name in a response that alternates names and values.
+fn field_of(reply: &[Option<String>], name: &str) -> Option<String> {
+    let (pairs, _) = reply.as_chunks();
+    let [_, value] = pairs.iter().find(|[key, _]| key.as_deref() == Some(name))?;
+    value.clone()
 }
 
 /// Parses the server in an error such as `MOVED 3999 10.0.0.2:6379`. An empty host means the host
@@ -272,23 +320,40 @@ fn call_number(stream: &mut TcpStream, words: &[&str]) -> Result<Value, OpError>
 fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     let mut server = connect(at)?;
     let password = access.password("REDISCLI_AUTH");
-    if !password.is_empty() {
-        let user = access.user.as_deref().unwrap_or("default");
-        let reply = match call(&mut server, &["AUTH", user, &password]) {
-            // Before Redis 6, there are no users.
-            Err(OpError::Failed(why)) if why.contains("wrong number of arguments") => {
-                call(&mut server, &["AUTH", &password])
-            }
-            reply => reply,
-        };
-        match reply {
-            // A Sentinel may have no password, and then refuses `AUTH`. So ignore every refusal
-            // except `WRONGPASS`.
-            Err(OpError::Failed(why)) if !why.contains("WRONGPASS") => {}
-            other => drop(other?),
-        }
+    if password.is_empty() {
+        return Ok(server);
     }
-    Ok(server)
+
+    let refusal = match authenticate(&mut server, access.user.as_deref(), &password) {
+        Ok(()) => return Ok(server),
+        Err(OpError::Failed(why)) => why,
+        Err(failure) => return Err(failure),
+    };
+
+    // A Sentinel has its own users, and often none. It then refuses the login, but needs none.
+    match call(&mut server, &["PING"]) {
+        Ok(_) => Ok(server),
+        Err(OpError::Failed(_)) => Err(OpError::Failed(format!("no login: {refusal}"))),
+        Err(failure) => Err(failure),
+    }
+}
+
+fn authenticate(server: &mut TcpStream, user: Option<&str>, password: &str) -> Result<(), OpError> {
+    let reply = match call(server, &["AUTH", user.unwrap_or("default"), password]) {
+        // Before Redis 6, there are no users.
+        Err(OpError::Failed(why)) if why.contains("wrong number of arguments") => {
+            call(server, &["AUTH", password])
+        }
+        reply => reply,
+    };
+
+    match reply {
+        // This error repeats the arguments, so it would put the password into the history.
+        Err(OpError::Failed(why)) if why.contains("unknown command") => {
+            Err(OpError::Failed("the server has no command AUTH".to_owned()))
+        }
+        reply => reply.map(drop),
+    }
 }
 
 /// Returns whether Redis returns this error before it does anything (see `createSharedObjects` in
@@ -363,6 +428,8 @@ mod tests {
 
     use super::*;
 
+    const UNKNOWN: &str = "-ERR unknown command\r\n";
+
     /// Serves one connection after the other, each with its list of responses.
     fn serve(server: TcpListener, connections: Vec<Vec<&'static str>>) {
         std::thread::spawn(move || {
@@ -378,6 +445,68 @@ mod tests {
                 }
             }
         });
+    }
+
+    /// Performs a read with a password, at a server that gives these responses.
+    fn read_with_login(answers: &[&'static str]) -> Result<Value, String> {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = server.local_addr().unwrap().to_string();
+        serve(server, vec![answers.to_vec()]);
+
+        let access = Access {
+            user: Some("app".to_owned()),
+            password: Some("sesame".to_owned()),
+            ..Access::default()
+        };
+        let read = DriverOp {
+            f: "read".to_owned(),
+            ..DriverOp::default()
+        };
+        client(access, &node)(&read).map_err(|error| format!("{error:?}"))
+    }
+
+    #[test]
+    fn a_refused_login_counts_only_if_the_server_needs_one() {
+        const WRONG: &str = "-WRONGPASS invalid username-password pair\r\n";
+        const CLOSED: &str = "-NOAUTH Authentication required\r\n";
+        const OLD: &str = "-ERR wrong number of arguments for 'auth' command\r\n";
+        const REPEATED: &str = "-ERR unknown command 'AUTH', with args: 'app' 'sesame'\r\n";
+
+        let open = read_with_login(&[WRONG, "+PONG\r\n", "+master\r\n", ":5\r\n"]);
+        assert_eq!(open, Ok(Value::Int(5)));
+
+        for (answers, expected) in [
+            (&[WRONG, CLOSED][..], "WRONGPASS"),
+            (
+                &[OLD, "-ERR invalid password\r\n", CLOSED],
+                "invalid password",
+            ),
+            (&[REPEATED, CLOSED], "no command AUTH"),
+        ] {
+            let error = read_with_login(answers).unwrap_err();
+            assert!(error.starts_with("Failed(\"no login: "), "{error}");
+            assert!(
+                error.contains(expected) && !error.contains("sesame"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_user_who_may_not_ask_for_the_role_learns_it_from_hello() {
+        const DENIED: &str = "-NOPERM this user has no permissions to run the 'role' command\r\n";
+        let hello = |mode: &str, role: &str| {
+            &*format!("*6\r\n+mode\r\n+{mode}\r\n+role\r\n+{role}\r\n+modules\r\n*0\r\n").leak()
+        };
+
+        for refusal in [DENIED, UNKNOWN] {
+            let read = |hello| read_with_login(&["+OK\r\n", refusal, hello, ":5\r\n"]);
+            assert_eq!(read(hello("standalone", "master")), Ok(Value::Int(5)));
+            assert_eq!(read(hello("cluster", "replica")), Ok(Value::Int(5)));
+
+            let at_replica = read_with_login(&["+OK\r\n", refusal, hello("standalone", "replica")]);
+            assert!(at_replica.unwrap_err().contains("not the leader"));
+        }
     }
 
     #[test]
@@ -402,7 +531,6 @@ mod tests {
         const LEADER: &str = "*3\r\n$6\r\nmaster\r\n:9\r\n*2\r\n\
             *3\r\n$1\r\nx\r\n$4\r\n6379\r\n$1\r\n9\r\n*3\r\n$1\r\ny\r\n$4\r\n6379\r\n$1\r\n9\r\n";
         const FIVE: &str = "$1\r\n5\r\n";
-        const NO_ROLES: &str = "-ERR unknown command 'ROLE'\r\n";
         // The last client uses the default port, so this needs an address where that is free.
         let bind = |host| TcpListener::bind((format!("127.203.79.{host}"), PORT)).ok();
         let server = (1..255).find_map(bind).unwrap();
@@ -415,7 +543,7 @@ mod tests {
             server,
             vec![
                 vec![COPY, "+cluster_enabled:0\r\n", LEADER, FIVE],
-                vec![NO_ROLES, FIVE],
+                vec![UNKNOWN, UNKNOWN, FIVE],
             ],
         );
         let read = DriverOp {
