@@ -50,6 +50,11 @@ const DETAILS_BYTES_MAX: usize = 1 << 20;
 /// The placeholder for the message of a failed assertion whose line is cut off before the message.
 const NO_MESSAGE: &str = "(no message)";
 
+/// The message of an *always* that the SDK for Go fails by itself, at the start of each program that
+/// was built without cgo (`emitDegradedModeProperty` in its `internal/emit.go`). No other SDK makes
+/// an assertion of its own.
+const GO_BUILD_MESSAGE: &str = "Go application under test compiled with CGO enabled";
+
 /// The output folder of a program in a run.
 pub fn output_folder(run: &Path, program: &str) -> PathBuf {
     run.join(FOLDER).join(program)
@@ -163,7 +168,16 @@ pub struct AssertionEvent {
     pub outcome: AssertionOutcome,
 }
 
-/// Parses the assertions in a line. `None` marks an unreadable part that may have been an
+impl AssertionEvent {
+    /// Returns whether an SDK has made this assertion about its own build. It asks for coverage,
+    /// which Tribunal does not use. The missing place is no sign by itself, because assertions that
+    /// scripts write by hand often lack one too.
+    fn is_about_sdk(&self) -> bool {
+        self.place.is_none() && self.message == GO_BUILD_MESSAGE
+    }
+}
+
+/// Parses the program's assertions in a line. `None` marks an unreadable part that may have been an
 /// assertion: it is cut off before its outcome, has an unknown form, or is not a JSON object.
 ///
 /// A process may have been killed in the middle of the line, and another process may have continued
@@ -182,6 +196,8 @@ pub fn parse_line(line: &str) -> Vec<Option<AssertionEvent>> {
         events.extend(record.field(FIELD).map(parse_assertion));
         rest = after.trim_ascii_start();
     }
+
+    events.retain(|event| !event.as_ref().is_some_and(AssertionEvent::is_about_sdk));
     events
 }
 
@@ -298,6 +314,17 @@ mod tests {
             parse_line(r#"{"antithesis_setup": {"status": "complete"}}"#),
             []
         );
+    }
+
+    #[test]
+    fn an_sdks_record_about_its_own_build_is_no_assertion_of_the_program() {
+        let without_place = FAILED.replace("bank.py", "");
+        let of_sdk = without_place.replace("sums", GO_BUILD_MESSAGE);
+        assert_eq!(parse_line(&of_sdk), []);
+        assert_eq!(parse_line(&format!("{{\"antith{of_sdk}")), [None]);
+
+        let of_script = parse_line(&without_place).remove(0).unwrap();
+        assert_eq!(of_script.outcome, Failed);
     }
 
     #[test]
