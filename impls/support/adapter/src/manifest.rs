@@ -522,6 +522,11 @@ command = ["sh", "{here}/driver"]
                 "system.toml:1:1: missing field `operations`",
             ),
             (
+                "[node]",
+                "nodes = 65\n[node]",
+                "system.toml:6:9: expected from 1 to 64 nodes, not 65",
+            ),
+            (
                 "[client]",
                 "[test]\nparallel = 2\n[client]",
                 "system.toml:11:2: missing field `command`, `folder` or `finally`",

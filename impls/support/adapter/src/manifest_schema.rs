@@ -416,8 +416,12 @@ impl<'de> Deserialize<'de> for Nodes {
             }
 
             fn visit_i64<E: de::Error>(self, count: i64) -> Result<Nodes, E> {
-                let known = u8::try_from(count).ok().filter(|count| *count > 0);
-                let expected = || E::custom(format!("expected from 1 to 64 nodes, not {count}"));
+                let most = Stack::NODES_MAX;
+                let known = u8::try_from(count)
+                    .ok()
+                    .filter(|count| (1..=most).contains(count));
+                let expected =
+                    || E::custom(format!("expected from 1 to {most} nodes, not {count}"));
                 known.map(Nodes::Count).ok_or_else(expected)
             }
 
