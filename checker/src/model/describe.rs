@@ -143,7 +143,7 @@ pub(super) fn reply_text(reply: &Reply) -> String {
 }
 
 /// Returns the reason why a step of the model could not be computed, which makes a verdict unknown.
-pub(super) fn doubt_text(doubt: Doubt) -> String {
+pub(super) fn doubt_text(doubt: Doubt, operations: &[ModelOperation]) -> String {
     match doubt {
         Doubt::ModelFailed => "the model failed".to_owned(),
         Doubt::TooManyStates => format!(
@@ -153,6 +153,12 @@ pub(super) fn doubt_text(doubt: Doubt) -> String {
         Doubt::CannotGuess => "the model looks at a list or an object in the response to an \
             operation whose outcome is unknown; let it ask for single numbers or texts instead"
             .to_owned(),
+        Doubt::RejectedGuesses(operation) => format!(
+            "the model rejects every new value that was guessed for a lost response of `{}`, so the \
+             effect of that call is unknown; let it list the possible values with `choose`, or \
+             accept any new value",
+            operations[operation].name
+        ),
         Doubt::OutOfTime if interrupt::is_requested() => interrupt::REASON.to_owned(),
         Doubt::OutOfTime => format!("the time limit was met; {FEWER_STATES}"),
     }

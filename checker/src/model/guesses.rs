@@ -9,6 +9,7 @@
 //! - *Gaps*: unseen values just above the seen ones. If no operation saw the id, then only its
 //!   position among the others can matter, for example if ids must grow.
 //! - A *fresh* value, far above all others and not yet in the model's state.
+//! - *Look-alikes* of real ids, for a model that rejects those because it checks their form.
 //!
 //! Suppose that one `create()` returned 3, a second timed out, and a later `list()` returned `[3,
 //! 7]`. The guesses for the second call include 7, and the gaps right above 0, 3 and 7.
@@ -17,9 +18,11 @@
 //! that other updates returned, like the 3. If that refutes the key, a *thorough* search adds every
 //! value that had occurred by the point of the refutation.
 //!
-//! This file chooses the seen values, and the module `gaps` makes up the unseen ones.
+//! This file chooses the seen values, and the modules `gaps` and `look_alikes` make up the unseen
+//! ones.
 
 mod gaps;
+mod look_alikes;
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
@@ -30,6 +33,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{History, Kind, Value};
 
 use self::gaps::{Gaps, gaps_by_form, is_numbered};
+use self::look_alikes::look_alikes;
 use super::class_key::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
 
@@ -91,6 +95,10 @@ pub(super) struct Guesses {
     pub(super) seen: BTreeSet<Value>,
     /// The gaps, with one entry for each form that the part may have.
     pub(super) gaps: Vec<Gaps>,
+    /// Unseen strings with the form of real ones, in ascending order.
+    pub(super) look_alikes: Vec<Value>,
+    /// True if some real response has this part, and it is not nil.
+    pub(super) has_samples: bool,
 }
 
 impl Guesses {
@@ -128,11 +136,14 @@ impl<'a> PartSamples<'a> {
         parts.any(|part| matches!(part, Value::List(_) | Value::Map(_)))
     }
 
+    fn are_all_nil(&self) -> bool {
+        self.0.iter().all(|part| **part == Value::Null)
+    }
+
     /// Returns whether the part may have the type of this value. Samples that are all nil exclude
     /// no type.
     fn allow_type_of(&self, value: &Value) -> bool {
-        self.0.iter().all(|part| **part == Value::Null)
-            || self.0.iter().any(|part| type_of(part) == type_of(value))
+        self.are_all_nil() || self.0.iter().any(|part| type_of(part) == type_of(value))
     }
 
     fn first_numbered(&self) -> Option<&'a Value> {
@@ -232,7 +243,15 @@ impl KeyValues {
                 .first()
                 .is_some_and(|value| parts.allow_type_of(value))
         });
-        Some(Guesses { seen, gaps })
+
+        let mut look_alikes = look_alikes(self, &parts);
+        look_alikes.retain(|value| parts.allow_type_of(value));
+        Some(Guesses {
+            seen,
+            gaps,
+            look_alikes,
+            has_samples: !parts.are_all_nil(),
+        })
     }
 
     /// Returns the values of the history to try:

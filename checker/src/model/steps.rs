@@ -28,9 +28,11 @@
 //! |---|---|
 //! | `table` | the numbers of the sets, and the steps between them |
 //! | `outcomes` | one call in one state, with the parts of the answer that the model asks for |
+//! | `acceptance` | decides whether the guesses for a lost answer were enough |
 //! | `replay` | a whole order of calls |
 //! | `explain` | the sentence about a call that no order gets past |
 
+mod acceptance;
 mod explain;
 mod outcomes;
 mod replay;
@@ -98,6 +100,8 @@ pub(super) enum Doubt {
     TooManyStates,
     /// The model asked for a part of an unknown response that is a list or an object.
     CannotGuess,
+    /// The model rejected the guesses for an unknown response of the operation with this index.
+    RejectedGuesses(usize),
     OutOfTime,
 }
 
@@ -292,7 +296,8 @@ impl UserModel for KeySteps {
     }
 
     fn doubt(&self) -> Option<String> {
-        self.doubt.lock().map(describe::doubt_text)
+        let doubt = (*self.doubt.lock())?;
+        Some(describe::doubt_text(doubt, self.context.model.operations()))
     }
 
     fn explain(&self, dead_end: &DeadEnd<'_>) -> Option<String> {

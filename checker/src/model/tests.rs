@@ -510,6 +510,97 @@ fn a_guess_keeps_the_form_of_an_id_that_the_model_parses() {
     assert!(between("0-1", "0-2").contains("but the model"));
 }
 
+/// Orders with ids of a fixed form. `create` takes any new id such as `7f-a9`, `append` only one
+/// above all others, and `sign` only one that ends as it begins. `take` returns an existing id.
+fn orders() -> &'static ModelSpec {
+    use Access::{Change, Read};
+    let operations = [
+        ("create", Change),
+        ("append", Change),
+        ("sign", Change),
+        ("take", Change),
+        ("count", Read),
+    ];
+    model(&operations, json!([]), |state, request| {
+        let mut ids: Vec<String> = serde_json::from_value(state.clone()).expect("a list");
+        let id = match (request.operation, request.parts) {
+            ("count", _) => return outcomes([(state, json!(ids.len()))]),
+            ("take", _) if ids.is_empty() => return outcomes([(state, Json::Null)]),
+            (_, []) => return StepReply::Ask(Vec::new()),
+            (_, [part, ..]) => part.value.to_text(),
+        };
+
+        let is_new = id.len() == 5 && id.find('-') == Some(2) && !ids.contains(&id);
+        let is_right = match request.operation {
+            "create" => is_new,
+            "append" => is_new && ids.last() < Some(&id),
+            "sign" => is_new && id[..2] == id[3..],
+            _ => ids.contains(&id),
+        };
+        if ids.extract_if(.., |it| *it == id).count() == 0 {
+            ids.push(id.clone());
+        }
+        outcomes(is_right.then(|| (json!(ids), json!(id))))
+    })
+}
+
+#[test]
+fn a_model_that_rejects_every_guess_gets_advice_and_no_false_alarm() {
+    let one = json!(["count", null, 1]);
+    for history in [
+        json!([["create", null], one]),
+        // The model accepts the id of the later call, but that is not the lost one.
+        json!([["sign", null], one, ["sign", null, "ab-ab"]]),
+    ] {
+        let verdict = verdict(orders(), &sequential(history));
+        assert!(
+            verdict.starts_with("unknown: the model rejects every"),
+            "{verdict}"
+        );
+        assert!(verdict.contains("`choose`"), "{verdict}");
+    }
+}
+
+#[test]
+fn real_ids_show_the_form_of_a_lost_one() {
+    let count = |count: u8| json!(["count", null, count]);
+    let append = |id: &str| json!(["append", null, id]);
+    let lost = json!(["append", null]);
+    for history in [
+        json!([["create", null], count(1), ["create", null, "7f-3a"]]),
+        json!([
+            lost,
+            count(1),
+            append("7f-3a"),
+            lost,
+            lost,
+            count(4),
+            append("7f-6a")
+        ]),
+    ] {
+        assert_eq!(
+            verdict(orders(), &sequential(history.clone())),
+            "valid",
+            "{history}"
+        );
+    }
+}
+
+#[test]
+fn a_violation_that_no_lost_response_explains_stays_one() {
+    let count = |count: u8| json!(["count", null, count]);
+    let created = json!(["create", null, "7f-3a"]);
+    for history in [
+        json!([count(1), ["create", null]]),
+        json!([created, ["create", null], count(0)]),
+        json!([created, ["create", null], count(3)]),
+        json!([created, ["take", null], count(2)]),
+    ] {
+        let verdict = verdict(orders(), &sequential(history.clone()));
+        assert!(verdict.contains("but the model"), "{history}: {verdict}");
+    }
+}
+
 #[test]
 fn unknown_changes_wait_until_the_completed_ones_have_been_reordered() {
     static STEPS: AtomicI64 = AtomicI64::new(0);

@@ -21,7 +21,7 @@ use crate::model::{numbered, numbers};
 /// The number of unseen values that are guessed above each known one. Each operation with unknown
 /// outcome may have used up one, so this many can come in a row. That is enough for a run, whose
 /// clients move on to a new key before one has more unknown outcomes.
-const GAP_WIDTH: i64 = 8;
+pub(super) const GAP_WIDTH: i64 = 8;
 
 /// The distance of fresh numbers from real ones. A number counts as fresh if the text of the state
 /// does not contain its digits. A short number would often be found there by chance.
@@ -34,6 +34,11 @@ pub(in crate::model) struct Gaps {
 }
 
 impl Gaps {
+    /// Returns whether the values are arbitrary strings. A model that accepts them checks no form.
+    pub(in crate::model) fn is_free_text(&self) -> bool {
+        matches!(self.form, Form::Text)
+    }
+
     /// Returns different values of this form that lie above all gaps.
     pub(super) fn far_values(&self) -> impl Iterator<Item = Value> {
         (0..FAR).map_while(move |count| self.form.far_above(self.ascending.last()?, count))
@@ -142,7 +147,7 @@ pub(super) fn is_numbered(value: &Value) -> bool {
 }
 
 /// Returns the text of a real string, and `None` for a wide number.
-fn as_text(value: &Value) -> Option<&str> {
+pub(super) fn as_text(value: &Value) -> Option<&str> {
     match value {
         Value::Text(text) if value.as_wide_number().is_none() => Some(text),
         _ => None,

@@ -6,13 +6,14 @@
 //! id that `create()` returned. It is then called again with that part. If the history has no
 //! response, the model is called once for each guess, and the outcomes of all guesses are possible.
 //!
-//! There are three kinds of guess for a lost id:
+//! There are four kinds of guess for a lost id:
 //!
 //! - The *seen* values of the history. If a later operation saw the id, it is one of these.
 //! - A *fresh* value, far above all others.
 //! - A *gap*: an unseen value a little above a seen one. If no operation saw the id, then only its
 //!   position among the others can matter, for example if ids must grow. With the ids 3 and 7, the
 //!   gaps include 4, 5, 6, 8 and 9. Only the smallest gap that the model accepts is used.
+//! - A *look-alike*: a real id with other digits, for a model that checks the form of its ids.
 //!
 //! The first search of a key is quick. If it refutes the key, it is repeated *thoroughly*, with
 //! more guesses; `scrutiny` says which search this is.
@@ -26,6 +27,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tribunal_histories::Value;
 
+use super::acceptance::Acceptance;
 use super::{CheckContext, CheckMode, Doubt, KeySteps, POSSIBLE_MAX};
 use crate::model::class_key::{Answer, ClassKey};
 use crate::model::describe::EVERY_STATE;
@@ -38,6 +40,13 @@ const GAPS_TRIED: usize = 64;
 
 /// The maximum number of parts of one response. A model that asks for more probably asks forever.
 const PARTS_MAX: usize = 64;
+
+/// The results of one call in one state, while they are collected.
+#[derive(Default)]
+struct Found {
+    outcomes: Vec<Outcome>,
+    acceptance: Acceptance,
+}
 
 impl KeySteps {
     /// Returns all outcomes of a call in a state, including those whose response differs from the
@@ -52,9 +61,14 @@ impl KeySteps {
             call: Arc::clone(&class.call),
             parts: Vec::new(),
         };
-        let mut outcomes = Vec::new();
-        self.add_outcomes(&mut step, &class.answer, &mut outcomes)?;
-        Ok(outcomes)
+        let mut found = Found::default();
+        self.add_outcomes(&mut step, &class.answer, &mut found)?;
+
+        // Missing outcomes can only cause a refutation, and a quick search decides none.
+        if self.scrutiny().is_thorough() && !found.acceptance.is_enough() {
+            return Err(Doubt::RejectedGuesses(class.call.operation));
+        }
+        Ok(found.outcomes)
     }
 
     /// Calls the model, and adds its outcomes. If it asks for a part of the response instead,
@@ -63,7 +77,7 @@ impl KeySteps {
         &self,
         step: &mut Step,
         answer: &Answer,
-        outcomes: &mut Vec<Outcome>,
+        found: &mut Found,
     ) -> Result<(), Doubt> {
         if self.context.is_out_of_time() {
             return Err(Doubt::OutOfTime);
@@ -76,7 +90,7 @@ impl KeySteps {
         // search, the model has to give each reply twice.
         let must_confirm = self.scrutiny().is_thorough();
         match &*model.reply(step, must_confirm)? {
-            Reply::Outcomes(all) => outcomes.extend_from_slice(all),
+            Reply::Outcomes(all) => found.outcomes.extend_from_slice(all),
             // Ignore an error after a guess, which may have a form that no real response has.
             Reply::Error(_) if is_guess => {}
             Reply::Error(error) => {
@@ -91,11 +105,11 @@ impl KeySteps {
             }
             Reply::Ask(path) => match answer {
                 Answer::Known(whole) => {
-                    self.try_part(step, path, part_at(whole, path), answer, outcomes)?;
+                    self.try_part(step, path, part_at(whole, path), answer, found)?;
                 }
                 // `Echo` is a completion that only repeats the argument, so the real response is
                 // unknown too.
-                Answer::Echo | Answer::Unknown => self.guess_part(step, path, outcomes)?,
+                Answer::Echo | Answer::Unknown => self.guess_part(step, path, found)?,
             },
         }
         Ok(())
@@ -108,63 +122,103 @@ impl KeySteps {
         path: &[Value],
         value: &Value,
         answer: &Answer,
-        outcomes: &mut Vec<Outcome>,
+        found: &mut Found,
     ) -> Result<bool, Doubt> {
-        let count_before = outcomes.len();
+        let count_before = found.outcomes.len();
         step.parts.push(AnswerPart {
             path: path.to_vec(),
             value: value.clone(),
         });
-        let added = self.add_outcomes(step, answer, outcomes);
+        let added = self.add_outcomes(step, answer, found);
         step.parts.pop();
 
         added?;
-        if outcomes.len() > POSSIBLE_MAX {
+        if found.outcomes.len() > POSSIBLE_MAX {
             return Err(Doubt::TooManyStates);
         }
-        Ok(outcomes.len() > count_before)
+        Ok(found.outcomes.len() > count_before)
     }
 
     /// Adds the outcomes for every value that a part of an unknown response may have had.
-    fn guess_part(
+    fn guess_part(&self, step: &mut Step, path: &[Value], found: &mut Found) -> Result<(), Doubt> {
+        let guesses = self.guesses(step, path).ok_or(Doubt::CannotGuess)?;
+        self.try_seen_values(step, path, &guesses, found)?;
+
+        let has_made_up = self.try_made_up_values(step, path, &guesses, found)?;
+        found.acceptance.of_part(path).has_made_up |= has_made_up;
+        Ok(())
+    }
+
+    fn try_seen_values(
         &self,
         step: &mut Step,
         path: &[Value],
-        outcomes: &mut Vec<Outcome>,
+        guesses: &Guesses,
+        found: &mut Found,
     ) -> Result<(), Doubt> {
-        let guesses = self.guesses(step, path).ok_or(Doubt::CannotGuess)?;
-        for value in guesses
-            .seen
-            .iter()
-            .chain(&guesses.fresh_values(&step.state))
-        {
-            self.try_part(step, path, value, &Answer::Unknown, outcomes)?;
-        }
+        for value in &guesses.seen {
+            let first = found.outcomes.len();
+            let is_accepted = self.try_part(step, path, value, &Answer::Unknown, found)?;
 
-        // There is one list of gaps for each form that the part may have, such as number or string.
-        for gaps in &guesses.gaps {
-            outcomes.extend(self.smallest_accepted(step, path, &gaps.ascending)?);
+            // Nil often stands for a refusal. Without samples, it leaves open which values a
+            // success has.
+            if is_accepted && (guesses.has_samples || *value != Value::Null) {
+                let part = found.acceptance.of_part(path);
+                part.add_seen(value, step, &found.outcomes[first..]);
+            }
         }
         Ok(())
     }
 
-    /// Returns the outcomes for the smallest of these values that the model accepts. If values must
-    /// grow, the smallest leaves the most room for later ones.
-    fn smallest_accepted(
+    /// Adds the outcomes for values that do not occur in the history. Returns whether the model
+    /// accepts any.
+    fn try_made_up_values(
+        &self,
+        step: &mut Step,
+        path: &[Value],
+        guesses: &Guesses,
+        found: &mut Found,
+    ) -> Result<bool, Doubt> {
+        let mut accepts_any = false;
+        for value in &guesses.fresh_values(&step.state) {
+            accepts_any |= self.try_part(step, path, value, &Answer::Unknown, found)?;
+        }
+
+        // There is one list of gaps for each form that the part may have, such as number or string.
+        let mut accepts_free_text = false;
+        for gaps in &guesses.gaps {
+            let is_accepted = self.try_smallest(step, path, &gaps.ascending, found)?;
+            accepts_any |= is_accepted;
+            accepts_free_text |= is_accepted && gaps.is_free_text();
+        }
+
+        // Each accepted guess is one more state, so look-alikes are only for a model that checks a
+        // form. Another guess may have that form by chance, and still lie in the wrong place.
+        if !accepts_any || (self.scrutiny().is_thorough() && !accepts_free_text) {
+            accepts_any |= self.try_smallest(step, path, &guesses.look_alikes, found)?;
+        }
+        Ok(accepts_any)
+    }
+
+    /// Adds the outcomes for the smallest of these values that the model accepts, and returns
+    /// whether there is one. If values must grow, the smallest leaves the most room for later ones.
+    fn try_smallest(
         &self,
         step: &mut Step,
         path: &[Value],
         ascending: &[Value],
-    ) -> Result<Vec<Outcome>, Doubt> {
-        let mut smallest = Vec::new();
+        found: &mut Found,
+    ) -> Result<bool, Doubt> {
+        let first = found.outcomes.len();
+
         // Bisect, assuming that the model accepts all values above some bound.
         let (mut low, mut high) = (0, ascending.len());
         while low < high {
             let middle = low + (high - low) / 2;
-            let mut found = Vec::new();
-            if self.try_part(step, path, &ascending[middle], &Answer::Unknown, &mut found)? {
+            let of_larger = first..found.outcomes.len();
+            if self.try_part(step, path, &ascending[middle], &Answer::Unknown, found)? {
                 high = middle;
-                smallest = found;
+                found.outcomes.drain(of_larger);
             } else {
                 low = middle + 1;
             }
@@ -172,14 +226,14 @@ impl KeySteps {
 
         // Bisection can miss the accepted values if they also have an upper bound. That must not
         // cause a refutation, so a thorough search tries the smallest values one by one.
-        if smallest.is_empty() && self.scrutiny().is_thorough() {
+        if found.outcomes.len() == first && self.scrutiny().is_thorough() {
             for value in ascending.iter().take(GAPS_TRIED) {
-                if self.try_part(step, path, value, &Answer::Unknown, &mut smallest)? {
+                if self.try_part(step, path, value, &Answer::Unknown, found)? {
                     break;
                 }
             }
         }
-        Ok(smallest)
+        Ok(found.outcomes.len() > first)
     }
 
     /// Returns the guesses for the part at `path`. `None` if that part is a list or an object, or
