@@ -18,6 +18,8 @@
 //! | `send` | the message | its offset; null or true if the offset is unknown |
 //! | `poll` | the offset to start from; null to go on where the client is | a list of `[offset, message]` |
 //! | `send`, `poll`, `txn` | a list of `["send", key, message]` and `["poll"]` | the same list with `["send", key, [offset, message]]` or `["send", key, offset]`, and `["poll", {key: [[offset, message], …]}]` |
+//! | `commit-offset` | the last offset that the client has processed | any |
+//! | `committed-offset` | none | the offset at which a new consumer starts, or null |
 //! | `assign`, `subscribe` | any | any; the client may start from another offset |
 //! | `crash`, `debug-topic-partitions` | any | any |
 //!
@@ -33,6 +35,8 @@
 //!   holds a message; or no client polled an acknowledged message, although a later one was polled;
 //!   or a poll after the last `send` found nothing, although there is a message from its offset on,
 //!   and no later poll at the same node found one.
+//! - **Uncommitted skip**: a consumer that starts at the committed offset would skip a message that
+//!   no client had committed.
 //!
 //! Kafka does not promise the rest: an offset may have no message, polls may miss new messages
 //! while clients still send, and a rebalance may move a subscribed client. A client that neither
@@ -47,6 +51,7 @@
 //!
 //! Source: `jepsen.tests.kafka`.
 
+mod commits;
 mod key_log;
 mod parse;
 mod replay;
@@ -62,6 +67,10 @@ use crate::verdict::{ValueReport, Witness};
 pub const SEND: &str = "send";
 /// The operation that returns messages.
 pub const POLL: &str = "poll";
+/// The operation that marks the messages up to an offset as processed.
+pub const COMMIT_OFFSET: &str = "commit-offset";
+/// The operation that returns the offset at which a new consumer starts.
+pub const COMMITTED_OFFSET: &str = "committed-offset";
 
 /// Checks that no message is lost, duplicated, moved or read out of order.
 ///
@@ -210,6 +219,41 @@ mod tests {
         };
         assert_eq!(repeated("9"), "valid");
         assert!(repeated("2").starts_with("duplicate: "));
+    }
+
+    #[test]
+    fn a_committed_offset_skips_only_processed_messages() {
+        let after = |operations: &str| judged(&format!("{SENT}; {operations}"));
+        for valid in [
+            "committed-offset null ok null",
+            "committed-offset null ok 0",
+            // A server may store the last processed offset, the next one, or an older one.
+            "commit-offset 1 ok 1; committed-offset null ok 1",
+            "commit-offset 1 ok 1; committed-offset null ok 3",
+            "commit-offset 3 ok 3; committed-offset null ok 0",
+            "commit-offset 3 ok 3; commit-offset 0 ok 0; committed-offset null ok 4",
+            "commit-offset 1 info null; committed-offset null ok 2",
+            "commit-offset 1 fail null; committed-offset null ok 2",
+        ] {
+            assert_eq!(after(valid), "valid", "{valid}");
+        }
+
+        assert_eq!(
+            after("commit-offset 0 ok 0; committed-offset null ok 2"),
+            r#"uncommitted-skip: the committed offset was 2, so a new consumer skips "b" at offset 1, but clients had committed only up to offset 0"#
+        );
+        let early = after("committed-offset null ok 1; commit-offset 3 ok 3");
+        assert!(
+            early.ends_with("no client had committed an offset"),
+            "{early}"
+        );
+        assert!(check(&read(r#"committed-offset null ok "1""#)).is_err());
+    }
+
+    #[test]
+    fn a_late_commit_excuses_no_empty_final_poll() {
+        let verdict = judged(&format!("{SENT}; poll 2 ok []; commit-offset 1 ok 1"));
+        assert!(verdict.starts_with("lost: "), "{verdict}");
     }
 
     #[test]

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else. With "hub" n0 answers for all, and with "flood" it passes every message on."""
+"""A node for `maelstrom.rs`: echoes, and a store of its own. With "broken" in its name, it writes a log line to its output, and with "wrong" it echoes something else. With "hub" n0 answers for all, and with "flood" it passes every message on. With "ahead" it lists the end of a log as committed."""
 
 import json
 import sys
 
-me, store = None, {}
+me, store, committed = None, {}, {}
 if "broken" in sys.argv[0]:
     print("starting up", flush=True)
 for line in sys.stdin:
@@ -35,4 +35,14 @@ for line in sys.stdin:
         reply.update(type="error", code=22, text="another value")
     elif body["type"] in ("read", "cas"):
         reply.update(type="error", code=20, text="key does not exist")
+    elif body["type"] == "send":
+        store.setdefault(body["key"], []).append(body["msg"])
+        reply["offset"] = len(store[body["key"]]) - 1
+    elif body["type"] == "poll":
+        reply["msgs"] = {key: list(enumerate(store.get(key, [])))[start:] for key, start in body["offsets"].items()}
+    elif body["type"] == "commit_offsets":
+        committed.update(body["offsets"])
+    elif body["type"] == "list_committed_offsets":
+        known = {key: len(log) for key, log in store.items()} if "ahead" in sys.argv[0] else committed
+        reply["offsets"] = {key: known[key] for key in body["keys"] if key in known}
     print(json.dumps({"src": me, "dest": message["src"], "body": reply}), flush=True)

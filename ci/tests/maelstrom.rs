@@ -77,6 +77,28 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
+    fn committed_offsets_are_checked() {
+        let flags = [
+            "-w",
+            "kafka",
+            "--node-count",
+            "1",
+            "--rate",
+            "300",
+            "--seed",
+            "1",
+        ];
+        let (code, answer, stderr) = run("node.py", &flags);
+        assert_eq!(code, 0, "{answer}: {stderr}");
+
+        let (code, answer, stderr) = run("ahead.py", &flags);
+        assert_eq!(code, 1, "{answer}: {stderr}");
+        let checks = answer["checks"].to_string();
+        assert!(checks.contains("a new consumer skips"), "{checks}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run all"]
     fn the_node_n0_may_answer_the_clients_of_all() {
         let flags = "-w lin-kv --node-count 3 --concurrency 2n --log-stderr --availability 0.1";
         let (code, answer, stderr) = run("hub.py", &flags.split(' ').collect::<Vec<_>>());

@@ -85,6 +85,8 @@ pub const OFFSET_LOG: &[&str] = &[
     "subscribe",
     "crash",
     "debug-topic-partitions",
+    "commit-offset",
+    "committed-offset",
 ];
 /// A lock, or a semaphore.
 pub const LOCK: &[&str] = &["acquire", "release"];
@@ -194,13 +196,16 @@ impl Signature {
 
 /// Each signature with its operations, as `normalize` spells them.
 const SIGNATURES: [(Signature, &str); 8] = [
-    (Signature::update(1, Ack), "write put append add enqueue"),
+    (
+        Signature::update(1, Ack),
+        "write put append add enqueue commitoffset",
+    ),
     (Signature::update(2, Ack), CAS_NAMES),
     (Signature::update(3, Ack), "transfer"),
     (Signature::update(1, NilIsArgument), "txn"),
     (Signature::update(1, NilIsAnswer), "send echo"),
     (Signature::update(0, NilIsArgument), NO_ARGUMENT_NAMES),
-    (Signature::query(NilIsAnswer), "poll"),
+    (Signature::query(NilIsAnswer), "poll committedoffset"),
     (Signature::query(NilIsArgument), QUERY_NAMES),
 ];
 const CAS_NAMES: &str = "cas compareandset compareandswap compareexchange checkandset testandset";

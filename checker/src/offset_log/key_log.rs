@@ -15,10 +15,12 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Operation, Outcome, Value};
 
+use super::commits::Commits;
 use super::parse::PolledMessage;
 use crate::verdict::Breach;
 
@@ -74,6 +76,7 @@ pub(super) struct KeyLog<'a> {
     gaps: Vec<OffsetGap<'a>>,
     /// The highest position of a client whose polls name no offset; see `record_progress`.
     furthest_position: Option<OffsetSeen<'a>>,
+    pub(super) commits: Commits<'a>,
 }
 
 impl<'a> KeyLog<'a> {
@@ -195,6 +198,22 @@ impl<'a> KeyLog<'a> {
         }
     }
 
+    /// Returns the first message after an offset, or the first of all for `None`.
+    pub(super) fn first_message_after(
+        &self,
+        offset: Option<i64>,
+    ) -> Option<(OffsetSeen<'a>, &'a Value)> {
+        let start = offset.map_or(Bound::Unbounded, Bound::Excluded);
+        let (&offset, slot) = self.slots.range((start, Bound::Unbounded)).next()?;
+        Some((
+            OffsetSeen {
+                offset,
+                by: slot.by,
+            },
+            slot.message,
+        ))
+    }
+
     /// Counts the distinct messages that polls returned.
     pub(super) fn count_polled(&self) -> usize {
         self.polled.len()
@@ -205,6 +224,7 @@ impl<'a> KeyLog<'a> {
         self.find_unexpected()
             .or_else(|| self.find_duplicate())
             .or_else(|| self.find_skipped())
+            .or_else(|| self.commits.find_skip(self))
     }
 
     /// Finds a message that a poll returned, although no `send` can have added it by then.

@@ -21,7 +21,7 @@ use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use super::key_log::{BACKWARDS, KeyLog, OffsetSeen};
 use super::parse::{self, Batch, LogKey, micro_op};
-use super::{POLL, SEND};
+use super::{COMMIT_OFFSET, COMMITTED_OFFSET, POLL, SEND};
 use crate::verdict::{Breach, Witness};
 
 /// The meaning of a response to `send` that equals the message, as in `send 3` that returns 3. The
@@ -81,7 +81,8 @@ pub(super) struct Replay<'a> {
     pub(super) has_empty_final_poll: bool,
     clients: FxHashMap<u64, LogClient<'a>>,
     send_answers: SendAnswers,
-    /// The last completion of any operation other than a poll. Polls that begin later are *final*.
+    /// The last completion of any operation that is neither a poll nor about committed offsets.
+    /// Polls that begin later are *final*.
     final_polls_after: u64,
 }
 
@@ -91,13 +92,13 @@ impl<'a> Replay<'a> {
         operations: &'a [Operation],
         send_answers: SendAnswers,
     ) -> Result<Self, HistoryError> {
-        let other_than_polls = operations.iter().filter(|op| op.f != POLL);
+        let of_consumers = [POLL, COMMIT_OFFSET, COMMITTED_OFFSET];
+        let others = operations
+            .iter()
+            .filter(|op| !of_consumers.contains(&&*op.f));
         let mut replay = Replay {
             send_answers,
-            final_polls_after: other_than_polls
-                .filter_map(|op| op.completed)
-                .max()
-                .unwrap_or(0),
+            final_polls_after: others.filter_map(|op| op.completed).max().unwrap_or(0),
             ..Replay::default()
         };
 
@@ -136,12 +137,21 @@ impl<'a> Replay<'a> {
                 self.add_send(LogKey::new(op.key.as_ref()), message, offset, op);
             }
             (POLL, from) => self.add_poll(from, answer, op)?,
+            (COMMIT_OFFSET, _) => self.log_of(op).commits.record_commit(op)?,
+            (COMMITTED_OFFSET, _) => {
+                let answer = answer.unwrap_or(&Value::Null);
+                self.log_of(op).commits.record_listing(answer, op)?;
+            }
             _ => {
                 let all = tribunal_histories::objects::OFFSET_LOG.join(", ");
                 return Err(format!("an operation ({all}), found {:?}", op.f));
             }
         }
         Ok(())
+    }
+
+    fn log_of(&mut self, op: &Operation) -> &mut KeyLog<'a> {
+        self.logs.entry(LogKey::new(op.key.as_ref())).or_default()
     }
 
     fn reset_client(&mut self, process: u64, mode: ConsumerMode) {

@@ -215,7 +215,10 @@ impl SystemInfo {
     /// Returns whether the system has the operations that a workload needs.
     pub fn supports(&self, workload: &WorkloadInfo) -> bool {
         match self.manifest() {
-            Some(manifest) => workload.is_supported_by(&manifest.says.operations),
+            Some(manifest) => {
+                workload.is_supported_by(&manifest.says.operations)
+                    && self.client_lacking(workload).is_none()
+            }
             // Earlier versions gave a protocol the built-in workload of its name, and their saved
             // runs still name it.
             None if self.is_users_protocol() && workload.name == self.name => true,
@@ -224,6 +227,16 @@ impl SystemInfo {
             None => tribunal_workload::named(self.workload)
                 .is_some_and(|it| it.object == workload.object),
         }
+    }
+
+    /// Returns the name of the system's built-in client, if that client cannot serve a workload.
+    fn client_lacking(&self, workload: &WorkloadInfo) -> Option<&'static str> {
+        // The user's own operations and tests have no meaning that a client could get wrong.
+        if workload.has_own_operations() || workload.has_only_tests() {
+            return None;
+        }
+        let protocol = self.manifest()?.says.client_protocol()?;
+        (!protocol.workloads.contains(&workload.name)).then_some(protocol.name)
     }
 
     /// The reason why the system does not support a workload, as the end of a sentence. Empty if
@@ -237,6 +250,9 @@ impl SystemInfo {
         }
         if workload.needs.is_some() {
             return ", which no driver can serve".to_owned();
+        }
+        if let Some(client) = self.client_lacking(workload) {
+            return format!(", which the built-in client for {client} cannot serve");
         }
         let is_missing = |f: &&str| !manifest.says.operations.iter().any(|listed| listed == f);
         let missing: Vec<&str> = workload.required_ops().filter(is_missing).collect();

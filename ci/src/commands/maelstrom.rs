@@ -268,9 +268,13 @@ impl Translation {
 
     /// Passes the workload to `run` under our name, and to the manifest under Maelstrom's.
     fn add_workload(&mut self, name: &str) {
-        let known = WORKLOADS.iter().find(|(theirs, _)| *theirs == name);
-        self.push("--workload", known.map_or(name, |(_, ours)| ours));
-        self.set("workload", name);
+        // Maelstrom's name chooses the messages, so find it for a name of `run` too.
+        let by_their_name = WORKLOADS.iter().find(|(theirs, _)| *theirs == name);
+        let known = by_their_name.or(WORKLOADS.iter().find(|(_, ours)| *ours == name));
+        let (theirs, ours) = known.copied().unwrap_or((name, name));
+
+        self.push("--workload", ours);
+        self.set("workload", theirs);
     }
 
     /// Translates `--concurrency`, where `2n` means two clients for each node.

@@ -224,7 +224,13 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "log",
         about: "messages are sent to logs and polled by offset; none is lost or moved",
-        operations: &[offset_log::SEND, offset_log::POLL],
+        operations: &[
+            offset_log::SEND,
+            offset_log::POLL,
+            offset_log::COMMIT_OFFSET,
+            offset_log::COMMITTED_OFFSET,
+        ],
+        optional: &[offset_log::COMMIT_OFFSET, offset_log::COMMITTED_OFFSET],
         // This judge is for `verify`, and for a history with `append` and `read`. Runs of this
         // workload have `send` and `poll`, and use `judge_of_run` instead.
         judge: Judge::History(Checker::Order(Spec::Log)),
@@ -398,6 +404,10 @@ mod tests {
                 if entry.object == ObjectKind::Locks {
                     requests.insert(RELEASE.into(), op(RELEASE, 1, Value::Null));
                 }
+                if entry.object == ObjectKind::Logs {
+                    let commit = op(offset_log::COMMIT_OFFSET, 1, Value::Int(3));
+                    requests.insert(commit.f.clone(), commit);
+                }
                 for f in entry.operations {
                     let request = &requests[*f];
                     let Completion::Ok(returned) = client.invoke(request).await else {
@@ -411,7 +421,8 @@ mod tests {
                         ("txn" | "scan" | "read" | "set" | "get" | "dequeue", _) => &answer,
                         ("increment" | "generate" | "echo" | "send" | "poll", _) => &answer,
                         (SUSPECTS | "store" | "erase" | "watch", _) => &answer,
-                        ("compact" | SUBMIT, _) => &request.value,
+                        ("compact" | SUBMIT | offset_log::COMMIT_OFFSET, _) => &request.value,
+                        (offset_log::COMMITTED_OFFSET, _) => &answer,
                         (RUNS, Value::Null) => &Value::Int(0),
                         (RUNS, _) => &answer,
                         _ => panic!("say here, and in `SIGNATURES`, what {f} returns"),

@@ -4,12 +4,15 @@
 //! out later messages. So the final polls of a log start at its beginning, and each continues where
 //! the previous poll ended. One more poll starts at the last known offset, and shows what came
 //! after it.
+//!
+//! If the system keeps committed offsets, a worker commits the last offset of each poll that found
+//! messages, as Maelstrom's clients do. Some operations then ask for the committed offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use tribunal_checker::offset_log::{POLL, SEND};
+use tribunal_checker::offset_log::{COMMIT_OFFSET, COMMITTED_OFFSET, POLL, SEND};
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
 
@@ -21,6 +24,10 @@ const POLLS_IN_100: u32 = 50;
 /// The maximum distance before the last known offset at which a poll may start.
 const REWIND_MAX: i64 = 10;
 
+/// Every so many operations, one asks for a committed offset. They come at fixed places, so that
+/// even a run of a few seconds at Maelstrom's default rate of 5 has some.
+const LISTING_INTERVAL: u64 = 8;
+
 pub struct LogWorkload {
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
@@ -29,6 +36,12 @@ pub struct LogWorkload {
     last: BTreeMap<i64, i64>,
     /// The logs that acknowledged a message without its offset, so that their end is not known.
     open_ended: BTreeSet<i64>,
+    can_commit: bool,
+    can_list: bool,
+    /// The commit that each worker owes for its last poll.
+    due_commits: BTreeMap<usize, Invocation>,
+    /// The number of operations so far, without the commits.
+    drawn: u64,
 }
 
 impl LogWorkload {
@@ -39,6 +52,28 @@ impl LogWorkload {
             next_message: 0,
             last: BTreeMap::new(),
             open_ended: BTreeSet::new(),
+            can_commit: !params.unsupported.contains(&COMMIT_OFFSET),
+            can_list: !params.unsupported.contains(&COMMITTED_OFFSET),
+            due_commits: BTreeMap::new(),
+            drawn: 0,
+        }
+    }
+
+    fn observe_send(&mut self, key: i64, answer: &Value) {
+        if let Value::Int(offset) = *answer {
+            let last = self.last.entry(key).or_insert(offset);
+            *last = offset.max(*last);
+        } else {
+            self.open_ended.insert(key);
+        }
+    }
+
+    fn observe_poll(&mut self, worker: usize, key: i64, answer: &Value) {
+        if self.can_commit
+            && let Some(offset) = last_offset(answer)
+        {
+            let commit = op(COMMIT_OFFSET, key, Value::Int(offset));
+            self.due_commits.insert(worker, commit);
         }
     }
 }
@@ -57,7 +92,19 @@ fn last_offset(answer: &Value) -> Option<i64> {
 
 impl Workload for LogWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
+        if let Some(commit) = self.due_commits.remove(&worker) {
+            return commit;
+        }
+
         let stream = &mut self.worker_streams[worker];
+        self.drawn += 1;
+        if self.can_list && self.drawn.is_multiple_of(LISTING_INTERVAL) {
+            return op(
+                COMMITTED_OFFSET,
+                self.keys.draw_to_read(stream),
+                Value::Null,
+            );
+        }
         if stream.random_range(0..100) < POLLS_IN_100 {
             let key = self.keys.draw_to_read(stream);
             let back = stream.random_range(0..=REWIND_MAX);
@@ -68,16 +115,13 @@ impl Workload for LogWorkload {
         self.write_to(key)
     }
 
-    fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
-        let (SEND, Value::Int(key)) = (&*invocation.f, &invocation.key) else {
+    fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
+        let (Value::Int(key), Completion::Ok(answer)) = (&invocation.key, completion) else {
             return;
         };
-        match completion {
-            Completion::Ok(Value::Int(offset)) => {
-                let last = self.last.entry(*key).or_insert(*offset);
-                *last = (*last).max(*offset);
-            }
-            Completion::Ok(_) => drop(self.open_ended.insert(*key)),
+        match &*invocation.f {
+            SEND => self.observe_send(*key, answer),
+            POLL => self.observe_poll(worker, *key, answer),
             _ => {}
         }
     }
@@ -151,6 +195,27 @@ mod tests {
             .map(|it| it.value)
             .collect();
         assert_eq!(last, [Value::Int(0), Value::Int(40)]);
+    }
+
+    #[test]
+    fn a_poll_is_committed_by_its_worker_if_the_system_keeps_offsets() {
+        let after_a_poll = |unsupported: &[&'static str]| {
+            let mut log = LogWorkload::new(LoadParams {
+                unsupported: unsupported.to_vec(),
+                ..test_params(3)
+            });
+            let answer = serde_json::from_str("[[4,8],[6,9]]").unwrap();
+            log.observe(1, &poll(2, 4), &Completion::Ok(answer));
+            Vec::from_iter((0..20).map(|at| log.next(at % 4)))
+        };
+
+        let drawn = after_a_poll(&[]);
+        assert_eq!(drawn[1], op(COMMIT_OFFSET, 2, Value::Int(6)));
+        assert_eq!(drawn.iter().filter(|it| it.f == COMMIT_OFFSET).count(), 1);
+        assert!(drawn.iter().any(|it| it.f == COMMITTED_OFFSET));
+
+        let plain = after_a_poll(&[COMMIT_OFFSET, COMMITTED_OFFSET]);
+        assert!(plain.iter().all(|it| it.f == SEND || it.f == POLL));
     }
 
     #[test]

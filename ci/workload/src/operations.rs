@@ -1,6 +1,7 @@
 //! Names and helpers for the single operations of the built-in workloads.
 
 use tribunal_checker::jobs::RUNS;
+use tribunal_checker::offset_log::{COMMIT_OFFSET, COMMITTED_OFFSET};
 use tribunal_checker::watches;
 use tribunal_histories::Value;
 use tribunal_runtime::adapter::{Completion, Invocation};
@@ -32,6 +33,8 @@ pub(super) fn is_write(invocation: &Invocation) -> bool {
     let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
     match (&*invocation.f, &invocation.value) {
         ("read" | "get" | "poll" | RUNS | watches::WATCH, _) => false,
+        // A commit changes no log, so its success must not pass for a sign that sends work.
+        (COMMIT_OFFSET | COMMITTED_OFFSET, _) => false,
         ("txn" | "scan", Value::List(steps)) => !steps.iter().all(is_read),
         _ => true,
     }

@@ -250,6 +250,25 @@ mod tests {
     }
 
     #[test]
+    fn a_built_in_client_gets_only_the_workloads_that_it_can_serve() {
+        let plan = |system, workload| resolved(json!({ "system": system, "workload": workload }));
+
+        for workload in ["g-counter", "pn-counter"] {
+            let error = plan("redis", workload).err().unwrap().to_string();
+            assert!(error.contains("client for redis cannot serve"), "{error}");
+        }
+        assert!(plan("redis", "g-set").is_ok());
+
+        for protocol in &tribunal_adapter::shipped::protocols::PROTOCOLS {
+            let operations = Vec::from_iter(protocol.operations.iter().map(|f| f.to_string()));
+            for name in protocol.workloads {
+                let workload = tribunal_workload::named(name).unwrap();
+                assert!(workload.is_supported_by(&operations), "{name}");
+            }
+        }
+    }
+
+    #[test]
     fn the_clients_list_decides_between_workloads_with_the_same_operations() {
         let folder = tempfile::tempdir().unwrap();
         for (listed, expected) in [("", "set"), ("'g-set'", "g-set"), ("'g-set', 'set'", "set")] {

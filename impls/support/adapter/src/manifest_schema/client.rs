@@ -227,6 +227,11 @@ fn driver_command(
 }
 
 impl ManifestSchema {
+    /// The protocol of the built-in client, if the manifest chooses one with `speaks`.
+    pub fn client_protocol(&self) -> Option<&'static protocols::ClientProtocol> {
+        protocols::protocol(&self.client.speaks.as_ref()?.speaks).ok()
+    }
+
     /// Adds the operations of a built-in driver if none are given, and checks those that are. An
     /// error has the key of the manifest that it points to, and its message.
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
@@ -241,8 +246,7 @@ impl ManifestSchema {
         }
 
         // A user's driver has no default operations, so the manifest or a model must name them.
-        let speaks = self.client.speaks.as_ref();
-        let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
+        let Some(protocol) = self.client_protocol() else {
             let mut workloads = self.workloads.values();
             if self.operations.is_empty() && !workloads.any(WorkloadTable::has_own_operations) {
                 let what = "missing field `operations`, which the driver performs, or a table \
@@ -264,12 +268,16 @@ impl ManifestSchema {
             let usual = known.iter().filter(|f| **f != "compact");
             self.operations = usual.map(|f| (*f).to_owned()).collect();
         }
+
         let mut given = self.operations.iter();
-        let unknown = given.find(|f| !known.contains(&f.as_str()));
-        unknown.map_or(Ok(()), |f| {
+        if let Some(f) = given.find(|f| !known.contains(&f.as_str())) {
             let (name, known) = (protocol.name, known.join(", "));
             let what = format!("the client for {name} does not support {f:?}; it supports {known}");
-            Err(("operations", what))
-        })
+            return Err(("operations", what));
+        }
+
+        let demanded = protocol.demanded_operations.iter();
+        self.operations.extend(demanded.map(|f| (*f).to_owned()));
+        Ok(())
     }
 }

@@ -30,6 +30,12 @@ pub struct ClientProtocol {
     /// The operations that the client can perform. The first decides the default workload, unless
     /// the manifest lists its own operations.
     pub operations: &'static [&'static str],
+    /// Further operations that the protocol demands of every server. The client performs them
+    /// whatever the manifest lists.
+    pub demanded_operations: &'static [&'static str],
+    /// The built-in workloads that the client can serve. Its operations do not tell, because `add`
+    /// may be for a set or for a counter.
+    pub workloads: &'static [&'static str],
     /// The keys under `[client]` that configure this client. The keys of other clients are refused.
     pub takes: &'static [&'static str],
     /// True if the client can store long strings in place of the numbers that workloads write.
@@ -44,6 +50,17 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
     ClientProtocol {
         name: "postgres",
         operations: &["txn", "read", "write", "cas", "transfer", "scan"],
+        demanded_operations: &[],
+        workloads: &[
+            "register",
+            "list-append",
+            "snapshots",
+            "rw-register",
+            "long-fork",
+            "predicates",
+            "write-skew",
+            "bank",
+        ],
         takes: &["user", "password", "database", "isolation", "before-commit"],
         takes_large_values: true,
         client: postgres::client,
@@ -63,6 +80,17 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
             "send",
             "poll",
         ],
+        demanded_operations: &[],
+        workloads: &[
+            "register",
+            "set",
+            "total-queue",
+            "counter",
+            "g-set",
+            "lock",
+            "unique-ids",
+            "log",
+        ],
         takes: &["user", "password"],
         takes_large_values: true,
         client: redis::client,
@@ -73,6 +101,8 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
             "read", "write", "cas", "acquire", "release", "generate", "store", "erase", "watch",
             "compact",
         ],
+        demanded_operations: &[],
+        workloads: &["register", "lock", "unique-ids", "watch"],
         takes: &[],
         takes_large_values: true,
         client: etcd::client,
@@ -81,6 +111,8 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
         // In etcd's terms, a serializable read is one that may be stale.
         name: "etcd-serializable",
         operations: &["read", "write", "cas"],
+        demanded_operations: &[],
+        workloads: &["register"],
         takes: &[],
         takes_large_values: true,
         client: etcd::stale_client,
@@ -89,6 +121,20 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
         name: "maelstrom",
         operations: &[
             "echo", "generate", "add", "read", "write", "cas", "txn", "send", "poll",
+        ],
+        demanded_operations: &["commit-offset", "committed-offset"],
+        workloads: &[
+            "register",
+            "g-set",
+            "g-counter",
+            "pn-counter",
+            "echo",
+            "unique-ids",
+            "log",
+            "list-append",
+            "rw-register",
+            "long-fork",
+            "write-skew",
         ],
         takes: &[],
         takes_large_values: false,

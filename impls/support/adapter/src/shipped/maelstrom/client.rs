@@ -41,6 +41,7 @@ pub fn client(_: Access, address: &str) -> OpHandler {
             return match (&*op.f, answer["code"].as_u64()) {
                 ("read", Some(20)) if workload == "lin-kv" => Ok(Value::Null),
                 ("poll", Some(20)) => Ok(Value::List(Vec::new())),
+                ("committed-offset", Some(20)) => Ok(Value::Null),
                 ("cas", Some(20 | 22)) => Err(OpError::Refused),
                 (_, Some(code)) if DEFINITE.contains(&code) => Err(OpError::Failed(why)),
                 _ => Err(OpError::Unknown(why)),
@@ -74,9 +75,12 @@ fn request_body(workload: &str, op: &DriverOp) -> Result<Json, OpError> {
         ("cas", _) => json!({ "type": "cas", "key": key, "from": pair(0), "to": pair(1) }),
         ("txn", _) => json!({ "type": "txn", "txn": value }),
         ("send", _) => json!({ "type": "send", "key": key.to_string(), "msg": value }),
-        ("poll", _) => {
-            let offsets = Map::from_iter([(key.to_string(), json!(value))]);
-            json!({ "type": "poll", "offsets": offsets })
+        ("poll", _) => json!({ "type": "poll", "offsets": { key.to_string(): value } }),
+        ("commit-offset", _) => {
+            json!({ "type": "commit_offsets", "offsets": { key.to_string(): value } })
+        }
+        ("committed-offset", _) => {
+            json!({ "type": "list_committed_offsets", "keys": [key.to_string()] })
         }
         (f, _) => return Err(OpError::Failed(format!("{workload} has no operation {f}"))),
     })
@@ -87,6 +91,11 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     let kind = request["type"].as_str().unwrap_or_default();
     if answer["type"] != format!("{kind}_ok") {
         return Err(format!("`type` to be {kind}_ok or error"));
+    }
+
+    // Some nodes answer a commit like a listing. Their further fields claim nothing.
+    if kind == "commit_offsets" {
+        return Ok(Value::Null);
     }
 
     // Go writes an empty list as null, and Maelstrom accepts that.
@@ -109,6 +118,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
         ("read", _) => ("value", "a whole number", &Json::is_i64),
         ("send", _) => ("offset", "a whole number", &Json::is_i64),
         ("poll", _) => ("msgs", "a list of [offset, message] for each key", &is_logs),
+        ("list_committed_offsets", _) => ("offsets", "a whole number for each key", &is_offsets),
         ("txn", _) => (
             "txn",
             "the request's operations, with the values that were read",
@@ -127,14 +137,28 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
         return Err(format!("no field `{name}`"));
     }
 
-    // A poll's result is the log of its only key.
-    let offsets = request["offsets"].as_object();
-    let value = match offsets.and_then(|it| it.keys().next()) {
+    let value = match only_log_key(request) {
         Some(key) => &answer[field][key],
         None if shape == "a list" && answer[field].is_null() => &json!([]),
         None => &answer[field],
     };
     serde_json::from_value(value.clone()).map_err(|error| format!("another `{field}` ({error})"))
+}
+
+/// Returns whether a value maps keys to offsets. Null stands for an empty map, or for no offset.
+fn is_offsets(offsets: &Json) -> bool {
+    match offsets {
+        Json::Object(by_key) => by_key.values().all(|it| it.is_i64() || it.is_null()),
+        other => other.is_null(),
+    }
+}
+
+/// Returns the key of a poll or a listing, under which the response has its result.
+fn only_log_key(request: &Json) -> Option<&str> {
+    match request["offsets"].as_object() {
+        Some(offsets) => offsets.keys().next().map(String::as_str),
+        None => request["keys"][0].as_str(),
+    }
 }
 
 /// Returns whether the transaction in a response equals the requested transaction, apart from the
@@ -182,7 +206,26 @@ mod tests {
         let txn = json!({ "type": "txn", "txn": [["r", 1, null], ["append", 1, 2]] });
         let (read, send) = (json!({ "type": "read" }), json!({ "type": "send" }));
         let poll = json!({ "type": "poll", "offsets": { "7": 0 } });
+        let list = json!({ "type": "list_committed_offsets", "keys": ["7"] });
         for (workload, request, answer, result) in [
+            (
+                "kafka",
+                &list,
+                r#"{"type":"list_committed_offsets_ok","offsets":{"7":3}}"#,
+                Ok("3"),
+            ),
+            (
+                "kafka",
+                &list,
+                r#"{"type":"list_committed_offsets_ok","offsets":{}}"#,
+                Ok("null"),
+            ),
+            (
+                "kafka",
+                &list,
+                r#"{"type":"list_committed_offsets_ok","offsets":{"7":"3"}}"#,
+                Err("`offsets`"),
+            ),
             (
                 "broadcast",
                 &read,
