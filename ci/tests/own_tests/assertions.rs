@@ -43,6 +43,28 @@ fn a_forbidden_line_has_its_node_and_the_fault_before_it() {
 }
 
 #[test]
+fn the_assertions_of_a_command_that_prepares_a_node_count() {
+    let prepare = "prepare = [['sh', '{here}/prepare.sh']]";
+    // The node truncates the file afterwards.
+    let system = Scripted::new(
+        ": >$ANTITHESIS_SDK_LOCAL_OUTPUT",
+        &format!("{prepare}\n{TEST}"),
+    );
+    let failed = assertion("always", "the schema is whole", false);
+    system.write(
+        "prepare.sh",
+        &format!("echo '{failed}' >$ANTITHESIS_SDK_LOCAL_OUTPUT"),
+    );
+
+    let (code, report) = system.run_for("100ms", &[], &["-n1"]);
+    assert_eq!(code, 1, "{report}");
+    assert_says(
+        &check(&report, "assertions")["says"],
+        &["the schema is whole"],
+    );
+}
+
+#[test]
 fn no_assertion_is_lost_to_a_kill_or_to_a_process_that_truncates_the_file() {
     let failed = assertion("always", "the log has no gap", false);
     let (cut, met) = (

@@ -32,9 +32,7 @@ pub fn node_command(
 ) -> Result<NodeCommand, String> {
     let mut line = system.command(plan);
     if is_watched {
-        let folder = antithesis::output_folder(plan.run_folder(), &node_name(plan.node));
-        let supplied = antithesis::supply(&mut line.environment, &folder);
-        supplied.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        direct_assertions(&mut line, &assertion_folder(plan))?;
         // Name the program `stop-faults`, with which a command can ask for a period without faults.
         antithesis::supply_stop_faults(&mut line.environment, plan.run_folder());
     }
@@ -49,6 +47,16 @@ pub fn node_command(
     })
 }
 
+/// Returns the folder for the assertions of a node, and of the commands that operate it.
+pub fn assertion_folder(plan: &NodePlan) -> PathBuf {
+    antithesis::output_folder(plan.run_folder(), &node_name(plan.node))
+}
+
+fn direct_assertions(line: &mut CommandLine, folder: &Path) -> Result<(), String> {
+    let supplied = antithesis::supply(&mut line.environment, folder);
+    supplied.map_err(|error| format!("cannot create {}: {error}", folder.display()))
+}
+
 /// Runs the commands that a node needs before it starts without data.
 pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
     for line in system.prepare_commands(plan) {
@@ -58,6 +66,7 @@ pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), St
             line,
             directory: node_folder(plan),
             log: plan.data.with_file_name("prepare.log"),
+            assertions: assertion_folder(plan),
             user: system.manners(plan).user,
         };
         let done = command.run_at_start(system, plan.node).await;
@@ -75,6 +84,7 @@ pub async fn set_up_service(system: &dyn System, plan: &NodePlan) -> Result<(), 
             line,
             directory: manifest_folder(system, plan),
             log: plan.data.with_file_name("setup.log"),
+            assertions: assertion_folder(plan),
             user: None,
         };
         command.run_at_start(system, plan.node).await?;
@@ -113,6 +123,8 @@ pub struct OperatorCommand {
     pub line: CommandLine,
     pub directory: PathBuf,
     pub log: PathBuf,
+    /// The folder for the assertions that the command makes through Antithesis's SDKs.
+    pub assertions: PathBuf,
     pub user: Option<String>,
 }
 
@@ -127,7 +139,9 @@ impl OperatorCommand {
         self.run_with_advice(limit, |_| String::new()).await
     }
 
-    async fn run_with_advice(self, limit: Duration, advise: Advise) -> Result<(), String> {
+    async fn run_with_advice(mut self, limit: Duration, advise: Advise) -> Result<(), String> {
+        direct_assertions(&mut self.line, &self.assertions)?;
+
         let command = NodeCommand {
             program: self.line.program,
             arguments: self.line.arguments,

@@ -22,7 +22,7 @@ use tribunal_plan::Plan;
 use tribunal_report::run::{MaintenanceCounts, MaintenanceSpan};
 use tribunal_terminal::exit::usage;
 
-use super::commands::{OperatorCommand, manifest_folder};
+use super::commands::{OperatorCommand, assertion_folder, manifest_folder};
 use super::run_state::RunState;
 
 /// The time between two commands during the load, in seconds.
@@ -204,6 +204,7 @@ impl Maintenance {
                 log: plan
                     .run_folder()
                     .join(format!("maintenance-{}.log", node_name(node))),
+                assertions: assertion_folder(&plan),
                 user: None,
             };
             let now_ms = || run.recorder.started().elapsed().as_millis() as u64;

@@ -10,8 +10,7 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use tribunal_adapter::antithesis::{self, AssertionKind};
-use tribunal_catalog::SystemInfo;
+use tribunal_adapter::antithesis::AssertionKind;
 use tribunal_histories::Value;
 use tribunal_nemesis::report::SUSPENDED;
 use tribunal_nemesis::{ExitEffect, FaultReport, FaultScope, Node, Outcome, node_name};
@@ -247,15 +246,8 @@ fn evidence(failure: &AssertionFailure) -> Vec<String> {
 
 /// Returns notes on the assertions that a single run has not met, and on output that it could not
 /// read.
-pub fn notes(info: &SystemInfo, record: &RunRecord) -> Vec<String> {
+pub fn notes(record: &RunRecord) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(name) = info.manifest().and_then(antithesis::variable_set_by) {
-        notes.push(format!(
-            "assertions may not have been read, because the manifest sets {name}; remove that, and \
-             Tribunal sets it"
-        ));
-    }
-
     let reports = record.findings.reports();
     let unmet = reports
         .iter()

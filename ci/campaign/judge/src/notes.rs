@@ -93,7 +93,7 @@ fn telling_notes(plan: &Plan, folder: &Path, record: &RunRecord) -> Vec<String> 
         }
     }
 
-    notes.extend(assertions::notes(&plan.system.info, record));
+    notes.extend(assertions::notes(record));
     notes.extend(invariants::notes(record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));
     notes.extend(record.findings.cut_logs.iter().map(node_ends::cut_note));

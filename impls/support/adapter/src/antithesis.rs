@@ -16,8 +16,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use self::loose_json::{LooseObject, parse_value};
-use crate::manifest::Manifest;
-use crate::service::Service;
 
 /// The file that the SDKs write in an output folder.
 pub const FILE: &str = "sdk.jsonl";
@@ -60,15 +58,15 @@ pub fn output_folder(run: &Path, program: &str) -> PathBuf {
     run.join(FOLDER).join(program)
 }
 
-/// Creates an output folder, and points the SDKs' variables at it. Variables that are already set
-/// stay as they are.
+/// Creates an output folder, and points the SDKs' variables at it. That replaces other values, with
+/// which the run would miss the program's assertions.
 pub fn supply(environment: &mut BTreeMap<String, String>, folder: &Path) -> io::Result<()> {
     for (name, path) in [
         (FOLDER_VARIABLE, folder),
         (FILE_VARIABLE, &folder.join(FILE)),
     ] {
         let value = path.to_string_lossy().into_owned();
-        environment.entry(name.to_owned()).or_insert(value);
+        environment.insert(name.to_owned(), value);
     }
     std::fs::create_dir_all(folder)
 }
@@ -91,20 +89,6 @@ pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path
         let variable = environment.entry(STOP_FAULTS_VARIABLE.to_owned());
         variable.or_insert(program.to_string_lossy().into_owned());
     }
-}
-
-/// Returns an output variable of the SDKs that the manifest sets itself. Some output then goes
-/// elsewhere.
-pub fn variable_set_by(manifest: &Manifest) -> Option<&'static str> {
-    let says = &manifest.says;
-    let is_set = |name: &&str| {
-        let mut programs = says.services().filter_map(Service::program);
-        let mut tests = says.test.iter();
-        programs.any(|it| it.environment.contains_key(*name))
-            || tests.any(|it| it.environment.contains_key(*name))
-            || says.client.environment.contains_key(*name)
-    };
-    [FILE_VARIABLE, FOLDER_VARIABLE].into_iter().find(is_set)
 }
 
 tribunal_histories::named_enum! {
@@ -325,6 +309,18 @@ mod tests {
 
         let of_script = parse_line(&without_place).remove(0).unwrap();
         assert_eq!(of_script.outcome, Failed);
+    }
+
+    #[test]
+    fn a_manifest_cannot_send_assertions_past_the_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut environment = BTreeMap::from([(FILE_VARIABLE.to_owned(), "/elsewhere".to_owned())]);
+
+        supply(&mut environment, folder.path()).unwrap();
+        assert_eq!(
+            Path::new(&environment[FILE_VARIABLE]),
+            folder.path().join(FILE)
+        );
     }
 
     #[test]

@@ -37,6 +37,7 @@ impl LiveCluster {
             line: make(self.member_commands()?, &plan, self.plan(via)?),
             directory: commands::manifest_folder(&*self.run.system, &plan),
             log: plan.data.with_file_name("membership.log"),
+            assertions: commands::assertion_folder(&plan),
             user: None,
         };
         command.run(COMMAND_LIMIT).await.map_err(in_one_line)?;
