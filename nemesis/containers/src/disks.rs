@@ -34,7 +34,7 @@ use self::mount_point::MountPoint;
 use crate::launcher::LAUNCH_FILE;
 use crate::layout::{HostView, Launch, NodeMount, RunLayout, Storage, has_entries};
 use crate::session;
-use crate::stack::TextFile;
+use crate::stack::{MountSource, TextFile};
 use crate::tools::output_of;
 
 /// The disks of a run's containers. After it is dropped, the run's folder has only files that the
@@ -184,6 +184,30 @@ pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
             }
             Storage::Text { file, .. } | Storage::InRoot { file, .. } => write_text(place, file)?,
             Storage::Memory(_) => {}
+        }
+    }
+    create_implied_mount_points(launch)
+}
+
+/// Creates the place of each implied mount whose source is missing, in the storage of the mount
+/// around it. The runtime cannot do that if the outer mount is read-only.
+fn create_implied_mount_points(launch: &Launch) -> io::Result<()> {
+    // `launch.mounts` has the root folder, and then one entry for each mount of the service. So the
+    // mounts up to `index` come before this one.
+    for (index, mount) in launch.service.mounts.iter().enumerate() {
+        let source = match &mount.source {
+            MountSource::Bind(source) if mount.is_implied && !source.exists() => source,
+            _ => continue,
+        };
+
+        let mut earlier = launch.mounts[..=index].iter().rev();
+        let place = earlier.find_map(|outer| {
+            let inner = mount.target.strip_prefix(&outer.target).ok()?;
+            Some(outer.storage.place()?.join(inner))
+        });
+        if let Some(place) = place.filter(|it| it.symlink_metadata().is_err()) {
+            copy_parents(source, &place)?;
+            create_folder(&place, &[])?;
         }
     }
     Ok(())

@@ -12,11 +12,13 @@
 //! ```
 //!
 //! `RunLayout::new` plans all this from the Compose file, before anything is created. The module
-//! `storage` places the mounts, `names` decides which names each container can resolve, and
-//! `host_view` decides which files the tests see.
+//! `storage` places the mounts, `nesting` connects bind mounts that lie within each other, `names`
+//! decides which names each container can resolve, and `host_view` decides which files the tests
+//! see.
 
 mod host_view;
 mod names;
+mod nesting;
 mod storage;
 #[cfg(all(test, unix))]
 mod tests;
@@ -120,6 +122,7 @@ impl RunLayout {
         run: &Path,
         has_host_view: bool,
     ) -> Result<RunLayout, String> {
+        let stack = &nesting::with_implied_mounts(stack);
         let with_service = |node| Member::new(stack, node);
         let members: Vec<Member<'_>> = nodes.iter().map(with_service).collect();
         let mut layout = RunLayout::default();

@@ -244,6 +244,9 @@ pub struct Mount {
     pub source: MountSource,
     /// True if the container cannot change the files.
     pub is_read_only: bool,
+    /// True if the Compose file does not have this mount. It shows the source of another bind mount
+    /// at its place within one of this container's.
+    pub is_implied: bool,
 }
 
 /// The kinds of [`Mount`].

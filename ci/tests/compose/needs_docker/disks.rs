@@ -116,3 +116,40 @@ fn a_power_loss_takes_only_what_is_not_synced() {
         );
     }
 }
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run all"]
+fn nested_bind_mounts_share_their_changes() {
+    let project = Project::new(
+        r#"
+        services:
+          inner:
+            image: ${IMAGE}
+            command: sh -c 'touch /full/a /new/b; sleep 1000'
+            healthcheck: { test: "[ -e /static/c ] && grep -q changed /file", interval: 100ms, retries: 300 }
+            volumes: ["./top/full:/full", "./top/deep/new:/new", "./top/static:/static:ro", "./top/file:/file:ro"]
+          outer:
+            image: ${IMAGE}
+            command: sh -c 'touch /top/static/c; echo changed >/top/file; sleep 1000'
+            volumes: ["./top:/top"]
+          reader:
+            image: ${IMAGE}
+            command: sleep 1000
+            depends_on: { inner: { condition: service_healthy } }
+            volumes: ["./top:/top:ro"]
+        "#,
+    );
+    for file in ["full/old", "static/old", "file"] {
+        project.write(&format!("top/{file}"), "old");
+    }
+
+    let files = "top/full/old top/full/a top/deep/new/b top/static/c";
+    for place in [&["{container@reader}"][..], &["{container@outer}"], &[]] {
+        let script = format!("ls {files} && grep changed top/file");
+        let test = [place, &["sh", "-c", &script]].concat();
+        let (code, _, said) = project.run("run compose.yaml --faults none --time 100ms", &test);
+        assert_eq!(code, 0, "{place:?}: {said}");
+    }
+    assert_eq!(project.read("top/file"), "old");
+    assert!(!project.path("top/full/a").exists() && !project.path("top/deep").exists());
+}

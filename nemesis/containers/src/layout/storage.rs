@@ -200,15 +200,25 @@ impl<'a> Sharers<'a> {
             .map(|(node, _)| *node)
     }
 
-    /// Returns the lasting node among the sharers, if there is exactly one.
-    fn only_lasting_node(&self) -> Option<&'a RunNode> {
+    /// Returns the node whose disk has the storage, with its mount: the lasting node among the
+    /// sharers, if there is exactly one.
+    fn owner(&self) -> Option<(&'a RunNode, &'a Mount)> {
+        // A database keeps its folder on its disk, even if another service mounts the whole project.
+        let has_direct_writer = self
+            .0
+            .iter()
+            .any(|(_, mount)| !mount.is_implied && !mount.is_read_only);
         let mut lasting = self
             .0
             .iter()
-            .map(|(node, _)| *node)
-            .filter(|node| !node.is_once);
-        let first = lasting.next()?;
-        lasting.all(|node| node == first).then_some(first)
+            .filter(|(node, mount)| !node.is_once && (!mount.is_implied || !has_direct_writer));
+
+        let first = *lasting.next()?;
+        lasting.all(|(node, _)| *node == first.0).then_some(first)
+    }
+
+    fn has_implied_mount(&self) -> bool {
+        self.0.iter().any(|(_, mount)| mount.is_implied)
     }
 
     /// Returns the folders from which the storage may get its initial files.
@@ -241,6 +251,7 @@ fn is_same_source(one: &MountSource, other: &MountSource) -> bool {
 /// | a volume | a folder |
 /// | a user's file | a copy |
 /// | a user's empty folder | a folder |
+/// | a user's folder within another mount, with one owner | one overlay for all, on its disk |
 /// | a user's folder that several mount, and some write | one overlay for all |
 /// | a user's folder that none writes, with a host view | one overlay for all |
 /// | any other folder of the user's | an overlay on this node's disk |
@@ -254,9 +265,7 @@ fn choose_storage(
     let is_written = sharers.writers().next().is_some();
     let name_by_target = flat_name(&mount.target);
     // The disk of the storage's only lasting node, or else the shared folder.
-    let home = sharers
-        .only_lasting_node()
-        .map_or(shared, |owner| &owner.data);
+    let home = sharers.owner().map_or(shared, |(owner, _)| &owner.data);
 
     match &mount.source {
         MountSource::Memory(options) => Storage::Memory(options.clone()),
@@ -300,6 +309,19 @@ fn choose_storage(
             path: home.join(VOLUMES).join(shared_name(source)),
             seeds: sharers.seeds(),
         },
+        MountSource::Bind(source)
+            if sharers.has_implied_mount()
+                && let Some((owner, owners_mount)) = sharers.owner() =>
+        {
+            Storage::Overlay {
+                lower: source.clone(),
+                upper: owner
+                    .data
+                    .join(LAYERS)
+                    .join(flat_name(&owners_mount.target)),
+                mounted_at: Some(shared_mount_point(source, shared)),
+            }
+        }
         // Containers that share a written folder must see each other's changes, so they need the
         // same overlay.
         MountSource::Bind(source) if is_written && sharers.0.len() > 1 => {

@@ -10,6 +10,7 @@ fn service(name: &str, networks: &[&str], volumes: &[&str]) -> ContainerService 
             seed: None,
         },
         is_read_only: false,
+        is_implied: false,
     };
     let attachment = |network: &&str| {
         let aliases = vec![format!("{name}-in-{network}")];
@@ -104,6 +105,59 @@ fn a_volume_is_a_disk_only_if_one_lasting_node_mounts_it() {
         [Path::new("/run/shared/volumes/uploads"); 2]
     );
     assert_eq!(layout.written_shared_volumes, ["uploads"]);
+}
+
+#[test]
+fn a_bind_mount_within_another_is_shared_and_stays_on_its_disk() {
+    let project = tempfile::tempdir().unwrap();
+    for file in ["data/table", "static/page", "modules/library"] {
+        let path = project.path().join(file);
+        std::fs::create_dir(path.parent().unwrap()).unwrap();
+        std::fs::write(path, "").unwrap();
+    }
+    let with_binds = |name: &str, binds: &[(&str, &str, bool)]| {
+        let bind = |&(source, target, is_read_only): &(&str, &str, bool)| Mount {
+            target: target.into(),
+            source: MountSource::Bind(project.path().join(source)),
+            is_read_only,
+            is_implied: false,
+        };
+        ContainerService {
+            mounts: binds.iter().map(bind).collect(),
+            ..service(name, &[], &[])
+        }
+    };
+
+    let services = vec![
+        with_binds(
+            "app",
+            &[("", "/app", false), ("new", "/app/modules", false)],
+        ),
+        with_binds(
+            "db",
+            &[("data", "/data", false), ("modules", "/modules", false)],
+        ),
+        with_binds("web", &[("static", "/static", true)]),
+    ];
+    let layout = lay_out(services, &["app", "db", "web"]).unwrap();
+    let storage = |node: usize, target: &str| {
+        let mut mounts = layout.launches[node].mounts.iter();
+        let mount = mounts.find(|it| it.target == Path::new(target));
+        &mount.unwrap().storage
+    };
+
+    assert_eq!(storage(0, "/app/data"), storage(1, "/data"));
+    assert_eq!(storage(0, "/app/static"), storage(2, "/static"));
+    assert_eq!(storage(0, "/app/new"), storage(0, "/app/modules"));
+    assert_ne!(storage(0, "/app/modules"), storage(1, "/modules"));
+
+    assert!(
+        storage(1, "/data")
+            .place()
+            .unwrap()
+            .starts_with("/run/db/data")
+    );
+    assert!(layout.shared.contains(storage(1, "/data")));
 }
 
 #[test]

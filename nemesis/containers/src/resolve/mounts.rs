@@ -66,6 +66,7 @@ impl ServiceSource<'_> {
             target: resolve_within(&self.image.root, target),
             source,
             is_read_only,
+            is_implied: false,
         }
     }
 
