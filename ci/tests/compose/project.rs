@@ -130,8 +130,7 @@ impl Drop for Project {
         let _ = self.command("images --clear", &[]).output();
 
         // Built images are listed first, and their intermediate images are removed with them.
-        let remove =
-            "docker images --format '{{.Repository}}' \"$0*\" | sort -r | xargs -r docker rmi";
+        let remove = "docker images --format '{{.Repository}}:{{.Tag}}' \"$0*\" | sort -r | xargs -r docker rmi";
         let _ = Command::new("sh").args(["-c", remove, &self.name]).output();
     }
 }

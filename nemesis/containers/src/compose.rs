@@ -8,14 +8,14 @@
 //! | [`schema`] | the JSON that Compose prints |
 //! | [`keys`] | the keys that are refused, or have no effect |
 //! | [`secrets`] | the variables that are secrets |
-//! | [`builds`] | decides which images must be built again |
+//! | [`builds`] | the images that must be built, and their names |
 
 pub mod builds;
 pub mod keys;
 pub mod schema;
 pub mod secrets;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -23,6 +23,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value as Json;
 use tribunal_adapter::did_you_mean::did_you_mean;
 
+use self::builds::{Builds, hiding};
 use self::schema::Project;
 use crate::Progress;
 use crate::stack::{FILE_NAMES, StackRequest};
@@ -84,22 +85,27 @@ impl<'a> Compose<'a> {
         })
     }
 
-    /// Runs `build` or `pull` for these services, and shows its output as it comes.
-    pub fn fetch(
+    /// Pulls the images of these services.
+    pub fn pull(&self, services: &[&str], progress: Progress<'_>) -> Result<(), String> {
+        fetch(self.command(), "pull", services, progress)
+    }
+
+    /// Builds the images of these services under their private tags, without the `hidden` paths.
+    pub fn build(
         &self,
-        verb: &str,
         services: &[&str],
+        builds: &Builds,
+        hidden: &BTreeSet<PathBuf>,
         progress: Progress<'_>,
     ) -> Result<(), String> {
         let mut command = self.command();
-        command.args(["--ansi", "never", verb, "--"]).args(services);
-
-        let failed = |why| format!("Compose could not {verb} {}{why}", services.join(", "));
-        match run_with_progress(command, progress) {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(last_lines)) => Err(failed(format!(":\n  {}", last_lines.join("\n  ")))),
-            Err(error) => Err(failed(format!(": {error}"))),
-        }
+        command.arg("--file").arg(builds.write_override()?);
+        fetch(
+            hiding::without_paths(command, hidden)?,
+            "build",
+            services,
+            progress,
+        )
     }
 
     fn command(&self) -> Command {
@@ -148,6 +154,23 @@ impl<'a> Compose<'a> {
         let without = output_of(self.config().env_remove(name)).ok();
         let without = without.and_then(|it| serde_json::from_str::<Json>(&it).ok());
         name.starts_with("COMPOSE_") || without.as_ref() != Some(project)
+    }
+}
+
+/// Lets Compose `build` or `pull` for these services, and shows its output as it comes.
+fn fetch(
+    mut compose: Command,
+    verb: &str,
+    services: &[&str],
+    progress: Progress<'_>,
+) -> Result<(), String> {
+    compose.args(["--ansi", "never", verb, "--"]).args(services);
+
+    let failed = |why| format!("Compose could not {verb} {}{why}", services.join(", "));
+    match run_with_progress(compose, progress) {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(last_lines)) => Err(failed(format!(":\n  {}", last_lines.join("\n  ")))),
+        Err(error) => Err(failed(format!(": {error}"))),
     }
 }
 

@@ -9,6 +9,7 @@
 //! | `ready FOLDER` | exits with 0 if the container of that node serves |
 //! | `exec FOLDER COMMAND…` | runs a command in it |
 //! | `view RUN COMMAND…` | runs a test on the host, with the bind mounts of that run |
+//! | `hide PATH… -- COMMAND…` | runs a build, for which these paths do not exist |
 //! | `unpack FOLDER NAME ID`, `remove FOLDER` | change the cache of images |
 //! | `clean-up` | is the janitor |
 
@@ -16,6 +17,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 
+use crate::compose::builds::hiding;
 use crate::disks::view;
 use crate::images::unpack;
 use crate::launcher::{self, client};
@@ -54,6 +56,13 @@ fn run_job(words: &[&str]) -> Result<u8, String> {
         // `execute` replaces this process, so it returns only if it fails.
         ["view", run, program, arguments @ ..] => {
             return Err(view::execute(Path::new(run), program, arguments));
+        }
+        ["hide", rest @ ..]
+            if let Some(end) = rest.iter().position(|word| *word == "--")
+                && let (hidden, [_, program, arguments @ ..]) = rest.split_at(end) =>
+        {
+            session::become_root()?;
+            return Err(hiding::execute(hidden, program, arguments));
         }
         ["unpack", folder, name, id] => {
             // The files of an image belong to several users. Only root of a user namespace can

@@ -1,6 +1,8 @@
 //! Tests runs of a small stack, with an ordinary test suite and with a strict suite.
 
-use super::super::project::{Project, assert_has};
+use std::process::Command;
+
+use super::super::project::{Project, assert_has, succeed};
 
 /// A stack in which `app` has a pool of one connection to `db`, and responds to each request with
 /// the response of `db`. With `RECONNECTS=false`, it never opens another connection. Nothing waits
@@ -180,20 +182,74 @@ fn a_manifest_adds_probes_and_maintenance_in_a_container() {
 
 #[test]
 #[ignore = "needs Docker: run by .ci/run all"]
-fn a_tag_of_the_user_is_tested_and_not_replaced() {
+fn sources_are_built_and_the_tags_of_the_user_stay() {
     let project = Project::new(
-        "services: { app: { image: '${IMAGE}', build: app, command: sh -c 'ls /; sleep 1000' } }",
+        r#"
+        x-command: &command sh -c 'ls /; sleep 1000'
+        services:
+          base: { image: "${IMAGE}", build: { context: base, tags: ["${IMAGE}-more"] }, command: *command }
+          app: { build: app, command: *command }
+          user: { image: "${IMAGE}", command: *command }
+        "#,
+    );
+    let name = &project.name;
+    project.write(
+        "base/Dockerfile",
+        &format!("FROM {name}\nCOPY Dockerfile /rebuilt"),
     );
     project.write(
         "app/Dockerfile",
-        &format!("FROM {}\nCOPY Dockerfile /rebuilt", project.name),
+        &format!("FROM {name}\nCOPY Dockerfile /derived"),
     );
+    let users_tags = || {
+        let format = "{{.Repository}} {{.ID}}";
+        succeed(Command::new("docker").args([
+            "images",
+            "--format",
+            format,
+            &format!("{name}*:latest"),
+        ]))
+    };
+    let before = users_tags();
 
     let (code, _, said) = project.run("run compose.yaml --faults none --time 100ms", &["true"]);
     assert_eq!(code, 0, "{said}");
-    assert_has(&said, &["app runs the existing image"]);
-    assert_has(&project.log("app"), &["etc"]);
-    assert!(!project.log("app").contains("rebuilt"), "{said}");
+    assert_has(&project.log("base"), &["rebuilt"]);
+    assert_has(&project.log("user"), &["rebuilt"]);
+    assert_has(&project.log("app"), &["rebuilt", "derived"]);
+    assert_eq!(users_tags(), before);
+}
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run all"]
+fn a_build_gets_no_runs() {
+    let project =
+        Project::new("services: { app: { build: { context: ., args: { BASE: '${IMAGE}' } } } }");
+    project.write(
+        "Dockerfile",
+        "ARG BASE\nFROM $BASE\nCOPY . /project\nCMD find /project; sleep 1000",
+    );
+    project.write(".dockerignore", "cache");
+    project.write("tests/campaign.toml", "");
+    std::os::unix::fs::symlink("campaign.toml", project.path("tests/link")).unwrap();
+    for run in [
+        "tribunal-runs/shop-0001-seed1",
+        "results/shop-0001-seed1",
+        "tests/shop-0001-crashes",
+    ] {
+        project.write(&format!("{run}/nodes/app/log"), "a secret");
+    }
+
+    let (code, _, said) = project.run("run compose.yaml --faults none --time 100ms", &["true"]);
+    assert_eq!(code, 0, "{said}");
+    let files = project.log("app");
+    assert_has(
+        &files,
+        &["/project/Dockerfile", "tests/campaign.toml", "tests/link"],
+    );
+    for hidden in ["tribunal-runs", "results", "shop-0001", "cache"] {
+        assert!(!files.contains(hidden), "{files}");
+    }
 }
 
 #[test]

@@ -6,7 +6,8 @@
 //!     images/lock             locked while an image is added or removed
 //!     images/KEY/root/        the files
 //!     images/KEY/image.json   facts such as the size; written last, so it marks a complete image
-//!     builds/                 a fingerprint of the sources of each built image
+//!     builds/                 a fingerprint of the sources of each built image, and its files
+//!                             for Compose
 //! ```
 //!
 //! The files belong to the image's user ids, so only a helper process with those ids can add or
