@@ -34,6 +34,15 @@ fn a_violation_is_named_before_its_path_is_shortened() {
     assert!(steps(&answered(&words).1) < steps(&report));
 }
 
+/// A later check could miss a violation that a further step hides.
+#[test]
+fn a_seed_ends_at_the_step_that_violates_a_property_of_whole_logs() {
+    let bug = "prev-index-zero-always-matches";
+    let (code, report) = run_seeds(&["--bug", bug, "--seed", "8", "--shorten", "1ns"]);
+    assert_eq!(code, 1, "{report}");
+    assert_eq!(report["steps"], report["failing"]["steps"]);
+}
+
 #[test]
 fn settings_that_no_cluster_has_together_are_refused_as_in_a_check() {
     let set = ["--set", "keep=3", "--set", "compact-after=3"];

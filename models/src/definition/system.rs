@@ -334,15 +334,6 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Returns whether a violation of this property stays visible for many steps, as two
-    /// contradictory logs do. A simulation can then save time, and check the property only now and
-    /// then. It reruns a failing seed to find the exact step. Use this for properties that go
-    /// through whole logs.
-    fn is_lasting(property: &str) -> bool {
-        let _ = property;
-        false
-    }
-
     /// Properties that are checked only on request, for example by a [`Profile`], because they are
     /// known not to hold or are too expensive for every search.
     fn weaknesses(&self) -> Vec<Property<Self>> {

@@ -214,9 +214,6 @@ impl EventLoop {
             self.handle_event(event);
         }
         self.counts.virtual_micros += self.now - began;
-        // To save time, some properties are not checked after every step. Check them on the last
-        // state.
-        self.world.catch_up();
         true
     }
 

@@ -93,7 +93,7 @@ pub(crate) struct SimSetup<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Keeping {
     Nothing,
-    /// The steps, for a seed that fails. Every property is then judged after every step.
+    /// The steps, for a seed that fails.
     Choices,
     /// A line for each event, for a trace.
     Lines,
@@ -158,11 +158,7 @@ pub(super) fn run_under(
     keeping: Keeping,
     stopped: &dyn Fn() -> bool,
 ) -> Option<SeedRun> {
-    let mut world = conditions.new_cluster(setup);
-    // Unless the exact failing step is needed, check the costly properties only now and then.
-    if keeping != Keeping::Choices {
-        world.defer_costly_checks();
-    }
+    let world = conditions.new_cluster(setup);
     // A message that must arrive in time cannot be lost.
     if world.has_bounded_delays() {
         conditions.loss_chance = 0;

@@ -135,7 +135,7 @@ impl SimCluster {
         // all. The system declares that for its correct protocol, so a seeded bug need not honour
         // it.
         model.checks_dead_messages = bug.is_none();
-        let mut state = model.start.clone();
+        let state = model.start.clone();
 
         let mut spans = TimerSpans::default();
         // The state does not store the spans of timers, so run each start again to get them.
@@ -145,7 +145,7 @@ impl SimCluster {
 
         let mut judge = StepJudge::new(&model);
         let violation_of_start = state.broken().cloned();
-        let check_all = || judge.find_violation(&model, &mut state, Parts::ALL);
+        let check_all = || judge.find_violation(&model, &state, Parts::ALL);
         let broken = violation_of_start.or_else(|| or_panic(check_all));
         SimCluster {
             memos: vec![NodeMemo::default(); state.size()],
@@ -238,18 +238,6 @@ impl SimCluster {
     pub(super) fn leads(&mut self, node: NodeId) -> bool {
         let ask = || self.model.system.leads(node, self.state.node(node));
         *self.memos[index_of(node)].leads.get_or_insert_with(ask)
-    }
-
-    /// Makes the rest of the simulation check some costly properties only now and then.
-    pub(super) fn defer_costly_checks(&mut self) {
-        self.judge.lighten(&self.model, self.has_long_history());
-    }
-
-    /// Checks the properties that were deferred, unless a property is violated already.
-    pub(super) fn catch_up(&mut self) {
-        if self.broken.is_none() && self.is_judged {
-            self.broken = or_panic(|| self.judge.catch_up(&self.model, &mut self.state));
-        }
     }
 
     pub(super) fn has_long_history(&self) -> bool {

@@ -436,12 +436,6 @@ impl ModelSystem for PaxosSystem {
         all
     }
 
-    /// Returns whether a violation persists for many steps, so that a simulation need check the
-    /// property only now and then.
-    fn is_lasting(property: &str) -> bool {
-        property == register::REPLICA_AGREEMENT
-    }
-
     /// Returns the properties that are checked only on request.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         let mut all = vec![liveness::left_behind()];

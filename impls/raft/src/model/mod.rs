@@ -250,17 +250,6 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
-    /// Returns whether a violation persists for many steps, so that a simulation need check the
-    /// property only now and then.
-    fn is_lasting(property: &str) -> bool {
-        [
-            "Log Matching",
-            "Leader Completeness",
-            register::REPLICA_AGREEMENT,
-        ]
-        .contains(&property)
-    }
-
     /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         self.optional_properties()

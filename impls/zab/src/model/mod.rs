@@ -204,12 +204,6 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
-    /// Returns whether a violation persists for many steps, so that a simulation need check the
-    /// property only now and then.
-    fn is_lasting(property: &str) -> bool {
-        property == register::REPLICA_AGREEMENT
-    }
-
     /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         self.optional_properties()

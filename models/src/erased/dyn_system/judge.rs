@@ -94,8 +94,6 @@ pub(crate) struct AnyProperty {
     pub(crate) check: CheckKind,
     /// True if the property is judged only on request ([`crate::ModelSystem::weaknesses`]).
     pub(crate) is_optional: bool,
-    /// True if a violation persists for many steps ([`crate::ModelSystem::is_lasting`]).
-    pub(crate) is_lasting: bool,
 }
 
 /// A `Check` without its functions.

@@ -34,7 +34,6 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             // An optional property is checked only if the user names it.
             is_optional: index >= self.required_count,
             // If a violation lasts for many steps, a simulation need not check after each step.
-            is_lasting: S::is_lasting(property.name),
         });
         properties.collect()
     }

@@ -33,7 +33,7 @@ impl SimCluster {
         let violation_of_history = self.update_history(taken);
         earlier_violation(violation_of_ghost, violation_of_history).or_else(|| {
             self.judge
-                .find_violation(&self.model, &mut self.state, taken.changed)
+                .find_violation(&self.model, &self.state, taken.changed)
         })
     }
 
