@@ -177,6 +177,7 @@ async fn await_service(
     let Err(error) = cluster.await_service().await else {
         return Ok(cluster);
     };
+    cluster.running.live.check_exposure()?;
     let plan = match whole_cluster {
         Some(plan) if !cluster.interrupt.is_set() => plan,
         _ => return Err(error),
