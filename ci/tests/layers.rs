@@ -8,7 +8,8 @@ pub fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
     let mut waiting = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
     let mut files = Vec::new();
     while let Some(path) = waiting.pop() {
-        if path.ends_with("tests") || path.ends_with("tests.rs") || path.ends_with("testing.rs") {
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        if name.ends_with("tests") || name == "testing" {
             continue;
         }
 

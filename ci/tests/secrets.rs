@@ -92,7 +92,8 @@ impl Project {
     }
 }
 
-fn assert_no_secret_below(folder: &Path, words: &str) {
+/// Fails if a file has a planted secret. `words` is the command that came before.
+pub fn assert_no_secret_below(folder: &Path, words: &str) {
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if entry.file_type().unwrap().is_dir() {

@@ -20,6 +20,7 @@ use rand::RngExt;
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
+use tribunal_adapter::plain_path::plain_text;
 use tribunal_adapter::{BoxFuture, Capability};
 use tribunal_cluster::lifecycle::side_services;
 use tribunal_cluster::live::LiveCluster;
@@ -445,7 +446,7 @@ impl OwnTests {
 
     fn knows_node_files(&self) -> bool {
         let run = self.run.plans[0].run_folder();
-        self.executor.is_text_given(&run.to_string_lossy())
+        self.executor.is_text_given(&plain_text(run))
     }
 
     /// Runs a command until it has a result. A command that visits the nodes in turn needs a result

@@ -8,7 +8,9 @@
 //!
 //! A page loads nothing, and its content security policy forbids it. Text from a history never
 //! becomes markup: the data is a block of JSON without any `<`, and the scripts create text nodes
-//! from it.
+//! from it. Secrets are masked here, because they cannot be recognised once they are escaped.
+
+use tribunal_adapter::secrets::mask;
 
 pub const FRAMED: &str = include_str!("framed.js");
 
@@ -57,14 +59,16 @@ pub fn fill_template(frame: &str, parts: &[(&str, &str)]) -> String {
 pub fn script_json(page: &impl serde::Serialize) -> String {
     let json = serde_json::to_string(page).expect("a page is plain data");
     // JSON has these characters only inside strings.
-    json.replace('<', "\\u003c")
+    mask(&json)
+        .replace('<', "\\u003c")
         .replace('>', "\\u003e")
         .replace('&', "\\u0026")
 }
 
 /// Escapes text for an element or an attribute.
 pub fn escape(text: &str) -> String {
-    text.replace('&', "&amp;")
+    mask(text)
+        .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
         .replace('"', "&quot;")

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::super::project::{Project, assert_has, succeed};
+use crate::secrets::assert_no_secret_below;
 use crate::support::{Killed, until};
 
 #[test]
@@ -103,4 +104,27 @@ fn a_killed_run_leaves_no_process_and_only_files_of_its_user() {
 
 fn owner_of(path: &Path) -> Option<u32> {
     path.metadata().ok().map(|about| about.uid())
+}
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run all"]
+fn a_variable_that_feeds_a_secret_is_in_no_file_and_no_output() {
+    let project = Project::new(
+        r#"
+        services:
+          db:
+            image: ${IMAGE}
+            command: sh -c 'echo "has $$(cat /run/secrets/key) $$URL"; exec sleep 1000'
+            environment: { URL: "pg://me:${LOGIN}@db" }
+            secrets: [key]
+        secrets: { key: { environment: KEY } }
+        "#,
+    );
+    let flags =
+        "run compose.yaml --faults none --time 1s --set KEY=planted-1 --set LOGIN=planted-2";
+    let (_, answer, said) = project.run(flags, &["true"]);
+
+    assert_has(&project.log("db"), &["has ********* pg://me:*********@db"]);
+    assert!(!format!("{answer}{said}").contains("planted"));
+    assert_no_secret_below(&project.path("tribunal-runs"), flags);
 }

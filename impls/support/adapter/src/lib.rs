@@ -43,7 +43,7 @@
 //! | [`settings`] | the settings of a manifest that users can choose |
 //! | [`secrets`] | the settings that are never printed or saved |
 //! | [`template`] | texts with placeholders, such as `{address}` |
-//! | `plain_path` | paths that are safe within scripts and configuration files |
+//! | [`plain_path`] | paths that no program takes for code |
 //! | [`readiness`] | checks whether a node is ready, or leads |
 //! | `http` | the requests and answers of HTTP, for probes and drivers |
 //! | [`manifest_system`] | implements the traits for the system of a manifest |
@@ -97,7 +97,7 @@ pub mod model_process;
 mod needles;
 pub mod node_names;
 pub mod own_checker;
-mod plain_path;
+pub mod plain_path;
 pub mod process_group;
 pub mod program_info;
 mod python_helpers;

@@ -1,8 +1,9 @@
-//! Gives a path a name that is safe within a script or a configuration file.
+//! Gives a path a name that no program takes for code.
 //!
 //! A manifest may put `{data}` into a shell script, YAML or any other language, with any quotes. No
-//! escaping suits them all. So a folder such as `/home/bob's runs` gets a symbolic link with a
-//! *plain* name, which has no character that means anything in such a language.
+//! escaping suits them all. Even an argument is not safe: PostgreSQL's `initdb` and
+//! `mariadb-install-db` hand theirs to a shell. So a folder such as `/home/bob's runs` gets a
+//! symbolic link with a *plain* name, which has no character that means anything in such a language.
 //!
 //! The links stay in the temporary folder, one for each such name, because the files that a run
 //! leaves refer to them.
@@ -10,7 +11,7 @@
 use std::path::{Path, PathBuf};
 
 /// Returns whether a text has spaces, quotes or the like, so that a program may parse it. An
-/// argument such as `--dir={data}/wal` has none.
+/// argument such as `--config={here}/db.conf` has none.
 pub(crate) fn is_code(text: &str) -> bool {
     !text.chars().all(|it| is_plain(it) || "=:,@%".contains(it))
 }
@@ -23,13 +24,17 @@ fn is_plain_path(path: impl AsRef<Path>) -> bool {
     path.as_ref().to_string_lossy().chars().all(is_plain)
 }
 
-/// Returns the text for a path within a template. In code, that is a plain path to the same file.
-pub(crate) fn path_text(path: &Path, is_in_code: bool) -> String {
-    let path = if is_in_code {
-        plain_path(path)
-    } else {
-        path.to_owned()
-    };
+/// Returns a plain path to the same file, as text.
+pub fn plain_text(path: &Path) -> String {
+    plain_path(path).to_string_lossy().into_owned()
+}
+
+/// Returns the text for a path to the user's own files. Outside of code it stays as it is, because
+/// some programs resolve `{here}/..` without following links.
+pub(crate) fn project_text(path: &Path, is_in_code: bool) -> String {
+    if is_in_code {
+        return plain_text(path);
+    }
     path.to_string_lossy().into_owned()
 }
 

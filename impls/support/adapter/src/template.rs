@@ -25,8 +25,7 @@
 //! The text after a list's colon may use the name, numbers, address, port, host and folders of the
 //! listed node. Within a service, lists and numbers refer to the nodes of that service: `{node}` is
 //! `app-2`, and its `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain
-//! text. Within a script or a file, a path with unusual characters is replaced by a link to it
-//! (`plain_path`).
+//! text. A path with unusual characters may be replaced by a link to it (`plain_path`).
 //!
 //! `Template::parse` splits a text into `Token`s, and `fill` replaces them with the values that a
 //! `TemplateContext` looks up. Two nodes matter for that. The *own* node is the one that the text
@@ -40,7 +39,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::Nodes;
-use crate::plain_path::{is_code, path_text};
+use crate::plain_path::{is_code, plain_text, project_text};
 use crate::system::{NodeNumber, NodePlan};
 use crate::toml_fields::parsed_from_text;
 
@@ -368,10 +367,10 @@ impl Template {
         for token in &self.tokens {
             text += &match (token, context.plan, subject) {
                 (Token::Text(plain), ..) => plain.clone(),
-                (Token::Here, ..) => path_text(&context.manifest_folder(), is_in_code),
+                (Token::Here, ..) => project_text(&context.manifest_folder(), is_in_code),
                 (Token::Tribunal, ..) => {
                     let program = std::env::current_exe().unwrap_or_default();
-                    path_text(&program, is_in_code)
+                    project_text(&program, is_in_code)
                 }
                 (Token::Node, _, Some((node, _))) => context.name_of(*node),
                 (Token::Number, _, Some((node, _))) => context.number_of(*node).to_string(),
@@ -383,7 +382,7 @@ impl Template {
                 (Token::Host, _, Some((node, _))) => {
                     context.nodes.unwrap_or(&Nodes::default()).host(*node)
                 }
-                (Token::Run, Some(plan), _) => path_text(&plan.run_folder(), is_in_code),
+                (Token::Run, Some(plan), _) => plain_text(&plan.run_folder()),
                 (Token::AddressOf(node), Some(plan), _) => context.address_at(None, *node, plan),
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
@@ -394,12 +393,12 @@ impl Template {
                     item.expand(context, named.as_ref(), is_in_code)
                 }
                 (Token::Data, Some(plan), Some((node, _))) => {
-                    path_text(&context.data_of(*node, plan), is_in_code)
+                    plain_text(&context.data_of(*node, plan))
                 }
                 (Token::Folder, Some(plan), Some((node, _))) => {
                     let data = context.data_of(*node, plan);
                     let folder = data.parent().unwrap_or(&data);
-                    path_text(folder, is_in_code)
+                    plain_text(folder)
                 }
                 (Token::Each(list), Some(plan), _) => {
                     let nodes = context.nodes_of(list, plan).into_iter();

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::Command;
-use crate::plain_path::{is_code, path_text};
+use crate::plain_path::plain_text;
 use crate::template::GlobalTemplate;
 use crate::toml_fields::parsed_from_text;
 
@@ -123,9 +123,7 @@ impl WorkloadWord {
     pub fn fill(&self, here: &Path, history: &Path) -> String {
         let parts = self.0.split(HISTORY).flat_map(GlobalTemplate::parse);
         let parts: Vec<String> = parts.map(|part| part.fill(here)).collect();
-        // The braces of placeholders do not make a word code.
-        let is_in_code = is_code(&self.0.replace(['{', '}'], ""));
-        parts.join(&path_text(history, is_in_code))
+        parts.join(&plain_text(history))
     }
 }
 

@@ -4,16 +4,19 @@
 //! so even a killed run does not leave it in the folder. Nodes and drivers may also print a secret,
 //! and [`hide_in`] overwrites it in their logs.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use memchr::memmem;
+use parking_lot::Mutex;
+use tempfile::{NamedTempFile, TempPath};
 
 use super::{SECRETS, mask};
 
-/// The beginning of the name of a private file.
-const PRIVATE_PREFIX: &str = "tribunal-secret-";
+/// The private files of this process, by the paths of their links. Dropping one removes its file.
+static PRIVATE_FILES: Mutex<BTreeMap<PathBuf, TempPath>> = Mutex::new(BTreeMap::new());
 
 /// The length of the pieces in which a file is searched, since a log can be larger than memory.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -29,24 +32,28 @@ pub(crate) fn write(path: &Path, text: &str) -> io::Result<()> {
     }
 
     // Only the user can read a temporary file.
-    let mut private = tempfile::NamedTempFile::with_prefix(PRIVATE_PREFIX)?;
+    let mut private = NamedTempFile::with_prefix("tribunal-secret-")?;
     private.write_all(text.as_bytes())?;
-    remove_with_private_file(path)?;
+    // The node may have an earlier version of the file. If that cannot be removed, the link fails.
+    let _ = fs::remove_file(path);
     #[cfg(unix)]
     std::os::unix::fs::symlink(private.path(), path)?;
-    private.keep()?;
+
+    let mut all = PRIVATE_FILES.lock();
+    all.insert(path.to_owned(), private.into_temp_path());
     Ok(())
 }
 
 /// Returns the files below a node's folder that have a secret, with their texts.
 pub fn with_secrets(folder: &Path) -> Vec<(PathBuf, String)> {
-    let links = files_below(folder).into_iter();
-    let links = links.filter(|path| private_file_of(path).is_some());
-    let with_text = |path: PathBuf| fs::read_to_string(&path).ok().map(|text| (path, text));
+    let all = PRIVATE_FILES.lock();
+    let links = all.keys().filter(|link| link.starts_with(folder));
+    let with_text = |link: &PathBuf| Some((link.clone(), fs::read_to_string(link).ok()?));
     links.filter_map(with_text).collect()
 }
 
-/// Removes all secrets from the files in a run's folder, except from the nodes' data.
+/// Removes all secrets from the files in a run's folder, except from the nodes' data. Also removes
+/// the run's private files, even if its folder is gone.
 pub fn hide_in(folder: &Path) {
     let secrets = SECRETS.read();
     let spellings = Vec::from_iter(secrets.iter().flat_map(|it| it.spellings.clone()));
@@ -55,56 +62,40 @@ pub fn hide_in(folder: &Path) {
         return;
     }
 
+    let mut all = PRIVATE_FILES.lock();
+    for (link, _private) in all.extract_if(.., |link, _| link.starts_with(folder)) {
+        // A link that stays leads nowhere.
+        let _ = replace_link(&link);
+    }
+    drop(all);
+
     for path in files_below(folder) {
-        let hidden = if private_file_of(&path).is_some() {
-            replace_link(&path)
-        } else if path.symlink_metadata().is_ok_and(|it| it.is_file()) {
-            overwrite(&path, &spellings)
-        } else {
-            Ok(())
-        };
-        if let Err(error) = hidden {
+        if let Err(error) = overwrite(&path, &spellings) {
             tracing::warn!(%error, "cannot remove secrets from {}", path.display());
         }
     }
 }
 
-/// Returns all but the folders below a folder, without following links.
+/// Returns the regular files below a folder, without following links.
 fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
-        if !entry.file_type().is_ok_and(|it| it.is_dir()) {
-            files.push(path);
-        } else if !DATA_FOLDERS.iter().any(|name| path.ends_with(name)) {
-            files.extend(files_below(&path));
+        let is_data = DATA_FOLDERS.iter().any(|name| path.ends_with(name));
+        match entry.file_type() {
+            Ok(kind) if kind.is_file() => files.push(path),
+            Ok(kind) if kind.is_dir() && !is_data => files.extend(files_below(&path)),
+            _ => {}
         }
     }
     files
 }
 
-/// Returns the private file to which [`write`] has linked this path, if it has.
-fn private_file_of(path: &Path) -> Option<PathBuf> {
-    let target = fs::read_link(path).ok()?;
-    let is_private = target.file_name()?.to_str()?.starts_with(PRIVATE_PREFIX);
-    is_private.then_some(target)
-}
-
-fn remove_with_private_file(path: &Path) -> io::Result<()> {
-    for file in private_file_of(path).into_iter().chain([path.to_owned()]) {
-        match fs::remove_file(file) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
 /// Replaces a link to a private file with a masked copy.
-fn replace_link(path: &Path) -> io::Result<()> {
-    let text = fs::read_to_string(path);
-    remove_with_private_file(path)?;
-    fs::write(path, &*mask(&text?))
+fn replace_link(link: &Path) -> io::Result<()> {
+    let text = fs::read_to_string(link)?;
+    fs::remove_file(link)?;
+    fs::write(link, &*mask(&text))
 }
 
 /// Overwrites each secret with stars. The file keeps its length, because reports and indexes refer
