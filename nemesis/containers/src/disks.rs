@@ -91,28 +91,51 @@ impl RunDisks {
     /// Mounts a shared overlay once for all its users. Two overlays with the same layers would not
     /// see each other's changes.
     fn mount_shared(&mut self, storage: &Storage) -> Result<(), String> {
-        if let Storage::Overlay {
-            lower,
-            upper,
-            mounted_at: Some(target),
-        } = storage
-        {
-            // Linux needs a scratch folder for each overlay, its *work* folder.
-            let work = target.with_added_extension("work");
-            overlay::mount(lower, upper, &work, target)?;
-            self.mounted.push(target.clone());
+        if let Some(target) = mount_shared_overlay(storage)? {
+            self.mounted.push(target.to_owned());
         }
         Ok(())
     }
-}
 
-impl Drop for RunDisks {
-    fn drop(&mut self) {
+    /// Mounts the shared overlays again after the disks have been replaced, because an overlay does
+    /// not notice changes to its layers. No container may be running.
+    pub fn remount(&self, layout: &RunLayout) -> Result<(), String> {
+        self.unmount();
+        for storage in &layout.shared {
+            mount_shared_overlay(storage)?;
+        }
+        Ok(())
+    }
+
+    fn unmount(&self) {
         for target in &self.mounted {
             // `renew_overlays` may have stacked several overlays here, so unmount until that fails.
             // If one cannot be unmounted, it disappears when this process ends.
             while umount2(target, MntFlags::MNT_DETACH).is_ok() {}
         }
+    }
+}
+
+/// Mounts a storage if it is an overlay with several users, and returns its mount point.
+fn mount_shared_overlay(storage: &Storage) -> Result<Option<&Path>, String> {
+    let Storage::Overlay {
+        lower,
+        upper,
+        mounted_at: Some(target),
+    } = storage
+    else {
+        return Ok(None);
+    };
+
+    // Linux needs a scratch folder for each overlay, its *work* folder.
+    let work = target.with_added_extension("work");
+    overlay::mount(lower, upper, &work, target)?;
+    Ok(Some(target))
+}
+
+impl Drop for RunDisks {
+    fn drop(&mut self) {
+        self.unmount();
         // Drop the mount points in reverse: an earlier one may have created the folder that holds a
         // later one.
         self.mount_points.reverse();

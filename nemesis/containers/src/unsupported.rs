@@ -23,6 +23,11 @@ impl RunDisks {
     pub fn create(_: &RunLayout, _: &Path) -> Result<RunDisks, String> {
         Err(REFUSAL.to_owned())
     }
+
+    /// Fails, because containers need Linux.
+    pub fn remount(&self, _: &RunLayout) -> Result<(), String> {
+        Err(REFUSAL.to_owned())
+    }
 }
 
 impl Session {

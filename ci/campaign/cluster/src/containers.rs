@@ -21,7 +21,7 @@ use super::port_forward::forward_all;
 pub struct RunContainers {
     pub layout: RunLayout,
     _ports: JoinSet<()>,
-    _disks: RunDisks,
+    disks: RunDisks,
 }
 
 impl RunContainers {
@@ -56,8 +56,12 @@ impl RunContainers {
         Ok(Some(RunContainers {
             layout,
             _ports: ports,
-            _disks: disks,
+            disks,
         }))
+    }
+
+    pub fn remount(&self) -> anyhow::Result<()> {
+        self.disks.remount(&self.layout).map_err(anyhow::Error::msg)
     }
 }
 

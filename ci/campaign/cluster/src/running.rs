@@ -11,6 +11,7 @@ use tribunal_nemesis::process::ExitEvent;
 use tribunal_report::phase::Phase;
 use tribunal_terminal::interrupt::Interrupt;
 
+use super::containers::RunContainers;
 use super::live::LiveCluster;
 
 /// The nodes, with everything that must live as long as they do. Dropping this value ends all
@@ -25,11 +26,19 @@ pub struct RunningCluster {
     pub cpu_before: [f64; 2],
     /// The time that each service took to become ready.
     pub start_times: BTreeMap<String, Duration>,
-    /// Reserves the addresses of the nodes, and keeps the disks of containers alive.
+    /// Reserves the addresses of the nodes.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
+    pub(super) containers: Option<RunContainers>,
 }
 
 impl RunningCluster {
+    /// Lets containers see the new files after the disks of all nodes have been replaced.
+    pub fn remount_disks(&self) -> anyhow::Result<()> {
+        self.containers
+            .as_ref()
+            .map_or(Ok(()), RunContainers::remount)
+    }
+
     pub async fn stop(&self) {
         self.live.run.enter_phase(Phase::Stop);
         for (node, end) in self.live.stop_all().await {

@@ -100,7 +100,8 @@ impl ClusterStart<'_> {
             began,
             start_times: BTreeMap::new(),
             cpu_before,
-            _leases: Box::new((network.leases, network.containers)),
+            _leases: network.leases,
+            containers: network.containers,
         })
     }
 

@@ -318,6 +318,7 @@ impl TrialCluster {
         let written = image.write(&self.data_folders());
         self.folder.check_space()?;
         written.context("write a disk")?;
+        self.running.remount_disks()?;
 
         if let Some(machine) = &self.machine
             && self.model != DiskModel::Kill

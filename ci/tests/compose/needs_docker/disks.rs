@@ -119,6 +119,21 @@ fn a_power_loss_takes_only_what_is_not_synced() {
 
 #[test]
 #[ignore = "needs Docker: run by .ci/run all"]
+fn a_folder_stays_on_its_disk_although_another_service_mounts_the_project() {
+    let project = project();
+    let other =
+        "services: { other: { image: '${IMAGE}', command: sleep infinity, volumes: ['.:/app'] } }";
+    project.write("compose.override.yaml", other);
+
+    let flags = "crashes . --seed 1 --writes 2 --one-round --workload-only --set FOLDER=/bound";
+    let (code, _, said) = project.run(flags, &[]);
+    assert_eq!(code, 0, "{said}");
+    let (code, _, said) = project.run(&format!("{flags} --set SYNC=true"), &[]);
+    assert_eq!(code, 1, "{said}");
+}
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run all"]
 fn nested_bind_mounts_share_their_changes() {
     let project = Project::new(
         r#"

@@ -203,18 +203,21 @@ impl<'a> Sharers<'a> {
     /// Returns the node whose disk has the storage, with its mount: the lasting node among the
     /// sharers, if there is exactly one.
     fn owner(&self) -> Option<(&'a RunNode, &'a Mount)> {
+        let mut lasting = self.0.clone();
+        lasting.retain(|(node, _)| !node.is_once);
         // A database keeps its folder on its disk, even if another service mounts the whole project.
-        let has_direct_writer = self
-            .0
+        if lasting
             .iter()
-            .any(|(_, mount)| !mount.is_implied && !mount.is_read_only);
-        let mut lasting = self
-            .0
-            .iter()
-            .filter(|(node, mount)| !node.is_once && (!mount.is_implied || !has_direct_writer));
+            .any(|(_, mount)| !mount.is_implied && !mount.is_read_only)
+        {
+            lasting.retain(|(_, mount)| !mount.is_implied);
+        }
 
-        let first = *lasting.next()?;
-        lasting.all(|(node, _)| *node == first.0).then_some(first)
+        let first = *lasting.first()?;
+        lasting
+            .iter()
+            .all(|(node, _)| *node == first.0)
+            .then_some(first)
     }
 
     fn has_implied_mount(&self) -> bool {
