@@ -237,7 +237,7 @@ fn only_a_page_is_written_over() {
     let other = folder.path().join("history.jsonl");
     fs::write(&other, HEADER).expect("the folder is mine");
     let error = write(&other, &page).expect_err("it is a history");
-    assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
+    assert!(tribunal_terminal::exit::is_usage(&error));
     assert_eq!(fs::read_to_string(&other).expect("it is there"), HEADER);
     assert!(write(folder.path(), &page).is_err());
 }
