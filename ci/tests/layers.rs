@@ -9,7 +9,7 @@ pub fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
     let mut files = Vec::new();
     while let Some(path) = waiting.pop() {
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        if name.ends_with("tests") || name == "testing" {
+        if ["tests", "testing", "log_tests"].contains(&&*name) {
             continue;
         }
 
