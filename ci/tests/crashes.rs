@@ -188,20 +188,9 @@ fn power_failures_are_refused_on_a_disk_in_memory() {
     let out = tempfile::tempdir_in("/dev/shm").unwrap();
     let out = ["--out", out.path().to_str().unwrap()];
 
-    for words in [
-        &["crashes", &system][..],
-        &[
-            "run",
-            &system,
-            "--faults",
-            "power-loss",
-            "--beyond-contract",
-        ],
-    ] {
-        let (code, _, stderr) = json(&[words, &out].concat());
-        assert_eq!(code, 254, "{stderr}");
-        assert!(stderr.contains("is in memory"), "{stderr}");
-    }
+    let (code, _, stderr) = json(&[&["crashes", &system][..], &out].concat());
+    assert_eq!(code, 254, "{stderr}");
+    assert!(stderr.contains("is in memory"), "{stderr}");
 }
 
 mod needs_switch {

@@ -44,10 +44,11 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
 use tribunal_adapter::stack::Duty;
-use tribunal_cluster::{NetUse, prepare_machine, real_disk};
+use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 use tribunal_plan::UserOptions;
 use tribunal_plan::folder::{BY_CRASHES, RunFolder};
+use tribunal_plan::real_disk;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::Time;
 
@@ -122,8 +123,10 @@ pub fn run(
     // has all nodes of the manifest.
     let (plan, whole_cluster) = resolve(options)?;
     targets::check_names(&plan.system, &search_options.targets)?;
-    if search_options.model != DiskModel::Kill {
-        real_disk::check(&plan.system.info, out)?;
+    if search_options.model != DiskModel::Kill
+        && let Some(why) = real_disk::doubt(&plan.system.info, out)
+    {
+        refuse!("{why}");
     }
     let plan = prepare_machine(plan, NetUse::Crashes)?;
     // A *private machine* gives a cluster's thread its own mounts and boot id. That needs a user

@@ -197,7 +197,7 @@ async fn run_once(
                 }
                 None => tokio::select! {
                     done = conductor.run_phases(&mut interrupt) => done,
-                    never = sightings::watch(plan, &live, &live_checker, &folder) => match never {},
+                    never = sightings::watch(&live, &live_checker, &folder) => match never {},
                 },
             }
         };

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tribunal_plan::folder::CampaignOutline;
+use tribunal_plan::folder::verdict_of_sighting;
 use tribunal_report::files::{OWN_WORKLOAD, VERDICT};
 use tribunal_report::part_lock::PartLock;
 use tribunal_report::pending_runs::{PendingRuns, Sighting};
@@ -51,12 +51,7 @@ async fn check_history(run: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
 
-    // Faults beyond the contract excuse any violation.
-    let verdict = if CampaignOutline::of_run(run).is_beyond_contract {
-        Conclusion::Unknown
-    } else {
-        Conclusion::Invalid
-    };
+    let verdict = verdict_of_sighting(run);
     let says = report.short_reason().unwrap_or_default();
     Sighting { verdict, says }.save(run)
 }

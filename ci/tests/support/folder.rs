@@ -15,7 +15,7 @@ pub struct TestFolder(TempDir);
 /// Returns a temporary folder on a disk, which power failures need. Many hosts keep `/tmp` in
 /// memory.
 fn parent_folder() -> PathBuf {
-    if tribunal_cluster::real_disk::is_in_memory(&env::temp_dir()) {
+    if tribunal_plan::real_disk::is_in_memory(&env::temp_dir()) {
         return "/var/tmp".into();
     }
     env::temp_dir()

@@ -11,7 +11,7 @@
 //! |---|---|
 //! | [`start`], [`running`] | a cluster with all that its nodes need |
 //! | [`lifecycle`] | starts, probes, restarts and stops the nodes |
-//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`], [`real_disk`] | the resources that a cluster needs of this host |
+//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | the resources that a cluster needs of this host |
 //! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
 //! | [`live`] | the nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
@@ -47,7 +47,6 @@ pub mod probes;
 pub mod progress;
 pub mod purpose;
 mod quiet_period;
-pub mod real_disk;
 pub mod run_state;
 pub mod running;
 pub mod start;

@@ -68,7 +68,6 @@ impl ClusterStart<'_> {
         let network = net::set_up(&*system, &NodeLayout::new(plan, self.purpose, folder)).await?;
         net::publish_names(plan, self.purpose, &network)?;
         self.check_shared_volumes(&network)?;
-        self.check_power_losses(&network.plans)?;
         let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
 

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use tribunal_cluster::live::LiveCluster;
 use tribunal_nemesis::node_name;
-use tribunal_plan::Plan;
-use tribunal_plan::folder::RunFolder;
+use tribunal_plan::folder::{RunFolder, verdict_of_sighting};
 use tribunal_record::live_check::LiveCheck;
 use tribunal_report::pending_runs::Sighting;
 use tribunal_terminal::exit::Conclusion;
@@ -17,7 +16,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Watches a cluster in all phases of its run, and never returns.
 pub async fn watch(
-    plan: &Plan,
     live: &LiveCluster,
     live_check: &dyn LiveCheck,
     folder: &RunFolder,
@@ -27,13 +25,7 @@ pub async fn watch(
             place = live_check.await_violation() => format!("no order explains the history {place}"),
             says = await_broken_node(live) => says,
         };
-        // Faults beyond the contract excuse any violation.
-        let verdict = if plan.faults.is_beyond_contract {
-            Conclusion::Unknown
-        } else {
-            Conclusion::Invalid
-        };
-        save(folder, verdict, says);
+        save(folder, verdict_of_sighting(folder.absolute()), says);
     };
     // A test may also fail on its own leftovers, which only the control run would show.
     let doubtful = async {

@@ -224,6 +224,8 @@ pub(crate) struct Case<'a> {
     record: &'a RunRecord,
     /// The injected kinds of fault that the system does not claim to survive.
     pub unpromised: Vec<FaultKind>,
+    /// The reason why a power loss proves nothing in the run's folder, if there is one.
+    pub disk_doubt: Option<String>,
 }
 
 impl<'a> Case<'a> {
@@ -232,6 +234,7 @@ impl<'a> Case<'a> {
             plan,
             record,
             unpromised: contract::unpromised_kinds(plan, record),
+            disk_doubt: None,
         }
     }
 

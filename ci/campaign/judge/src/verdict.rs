@@ -13,6 +13,7 @@
 //! The order of the checks matters, because the first gives the report its headline.
 
 use tribunal_checker::Checker;
+use tribunal_plan::real_disk;
 
 use tribunal_nemesis::report::SPOILT_DISK;
 use tribunal_plan::Plan;
@@ -75,7 +76,8 @@ pub async fn judge_run(
     // Move that check to the front.
     invariants::rank(&mut checks);
 
-    let case = Case::new(plan, record);
+    let mut case = Case::new(plan, record);
+    case.disk_doubt = real_disk::doubt(&plan.system.info, folder.shown());
     let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
 
     // The rest only adds words, beginning with advice on the limits that the run has hit.

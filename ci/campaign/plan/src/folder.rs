@@ -22,12 +22,13 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::{Deserialize, Deserializer};
 use tribunal_adapter::{node_names, secrets, toml_fields};
+use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, SIGHTING, VERDICT};
 use tribunal_report::run::{RunNote, RunReport};
 use tribunal_report::saved::or_default;
 use tribunal_scripts::Script;
-use tribunal_terminal::exit::usage;
+use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::missing_path;
 use tribunal_terminal::output::{pretty, shell_path};
 use tribunal_terminal::output_file::{self, FileKind};
@@ -37,6 +38,7 @@ use tribunal_workload::Judge;
 use crate::Plan;
 use crate::checks::apply_spec;
 use crate::node_counts::NodesArg;
+use crate::real_disk;
 use crate::scenarios::tables;
 
 /// The suffixes of the names of runs that are not named after a seed: a run that follows a path of
@@ -296,7 +298,7 @@ pub struct CampaignOutline {
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
     #[serde(rename = "beyond-contract")]
-    pub is_beyond_contract: bool,
+    is_beyond_contract: bool,
     // The isolation level or the consistency model against which the run was checked.
     level: Option<String>,
     spec: Option<String>,
@@ -311,6 +313,20 @@ impl CampaignOutline {
         // Ignore errors. They are reported where the whole file is needed.
         toml_fields::read_file(&run.join(CAMPAIGN)).unwrap_or_default()
     }
+}
+
+/// Returns the verdict for a violation that this run has seen, if it ends before it is judged. Faults
+/// beyond the contract, and power losses in memory, might have excused it.
+pub fn verdict_of_sighting(run: &Path) -> Conclusion {
+    let outline = CampaignOutline::of_run(run);
+    let has_power_losses = outline
+        .faults
+        .iter()
+        .any(|it| it == FaultKind::PowerLoss.name());
+    if outline.is_beyond_contract || (has_power_losses && real_disk::is_in_memory(run)) {
+        return Conclusion::Unknown;
+    }
+    Conclusion::Invalid
 }
 
 /// Returns the way to check a history file. `usual` is the default for its workload.

@@ -13,6 +13,7 @@
 //! | [`contract`], [`roles`], [`support`] | the promises and abilities of a system; all else is refused |
 //! | [`scenarios`] | the facts about a system that scenarios need, and the scenarios of a campaign file |
 //! | [`schedule`], [`test_plan`] | the random faults of a run or those of a file, and the commands of the user's tests |
+//! | [`real_disk`] | whether the folder of a run can show a power failure |
 //! | `fault_order` | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | the connections between several services, and which services and connections get which faults |
 //! | [`swarm`] | the options that each run of a soak chooses at random |
@@ -45,6 +46,7 @@ pub mod load;
 pub mod node_counts;
 mod options;
 mod places;
+pub mod real_disk;
 mod refusals;
 mod roles;
 pub mod scenarios;

@@ -18,7 +18,6 @@ use tribunal_nemesis::disk::FaultyDisk;
 use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction};
 
 use super::ClusterStart;
-use crate::real_disk;
 
 /// The settings of a node's disk.
 struct DiskNeeds {
@@ -44,18 +43,6 @@ impl ClusterStart<'_> {
             disk = disk.with_boot_id(node.data.with_file_name("boot_id"));
         }
         Some(disk)
-    }
-
-    /// Refuses a run with power losses that its folder cannot show. `tribunal up` checks that when
-    /// the user asks for one.
-    pub(super) fn check_power_losses(&self, nodes: &[NodePlan]) -> anyhow::Result<()> {
-        let mut lasting = nodes.iter().take(self.plan.system.nodes.into());
-        let may_lose_power =
-            lasting.any(|node| self.disk_needs(node).is_some_and(|it| it.undo_log));
-        if may_lose_power && !self.plan.faults.is_on_demand && !self.purpose.records_calls() {
-            real_disk::check(&self.plan.system.info, self.folder.shown())?;
-        }
-        Ok(())
     }
 
     /// Returns the settings for all faults that may come. The less is known about them in advance,

@@ -29,11 +29,10 @@ use tribunal_adapter::NodePlan;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::net_choice::find_switch_fault;
 use tribunal_cluster::port_forward::forward_all;
-use tribunal_cluster::real_disk;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
-use tribunal_nemesis::{FaultKind, Nemesis, node_name};
+use tribunal_nemesis::{Nemesis, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::course::UserOrders;
@@ -191,9 +190,6 @@ impl Session {
     async fn inject(&self, order: &FaultOrder) -> anyhow::Result<Reply> {
         let scheduled = self.plan.resolve_order(order, &*self.live.run.system)?;
         self.check_network(&scheduled)?;
-        if scheduled.fault == FaultKind::PowerLoss {
-            real_disk::check(&self.plan.system.info, &self.run)?;
-        }
         let fault = self.begin(scheduled, order.is_optional)?;
         fault.held.await_in_place().await;
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, FaultScope};
+use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, FaultScope, Outcome};
 use tribunal_record::course::Course;
 use tribunal_record::fault_times::faults_during;
 use tribunal_report::failure::{Failure, FailureKind};
@@ -58,7 +58,7 @@ impl Excuse {
             ],
             Excuse::Contract => [
                 "contract",
-                "the run injected a fault that the system does not claim to survive. This does not excuse a node that had exited, or a wrong response that the live check had found, before the first such fault",
+                "the run injected a fault that the system does not claim to survive, or a power loss on tmpfs. This does not excuse a node that had exited, or a wrong response that the live check had found, before the first such fault",
             ],
         }
     }
@@ -76,10 +76,35 @@ impl Excuse {
             Excuse::Reconfigured => find_lasting_fault(check, case, can_reconfigure),
             Excuse::Overload => overload::excuse(check, case.record),
             Excuse::Control => control::excuse(check, course),
-            Excuse::Contract if contract::precedes_faults(check, course, &case.unpromised) => None,
-            Excuse::Contract => contract::excuse(check, case.plan.system.name(), &case.unpromised),
+            Excuse::Contract => {
+                find_unpromised_fault(check, case).or_else(|| find_loss_in_memory(check, case))
+            }
         }
     }
+}
+
+fn find_unpromised_fault(check: &Check, case: &Case<'_>) -> Option<Failure> {
+    if contract::precedes_faults(check, &case.record.course, &case.unpromised) {
+        return None;
+    }
+    contract::excuse(check, case.plan.system.name(), &case.unpromised)
+}
+
+/// Excuses a violation after a power loss on tmpfs, which no contract covers.
+fn find_loss_in_memory(check: &Check, case: &Case<'_>) -> Option<Failure> {
+    let (doubt, course) = (case.disk_doubt.as_ref()?, &case.record.course);
+    let mut losses = course
+        .faults
+        .iter()
+        .filter(|it| it.fault == FaultKind::PowerLoss);
+    if !losses.any(|it| it.outcome != Outcome::Skipped)
+        || contract::precedes_faults(check, course, &[FaultKind::PowerLoss])
+    {
+        return None;
+    }
+
+    let what = check.says.as_ref().unwrap_or(&check.about);
+    Some(FailureKind::BeyondContract.because(format!("{what} But {doubt}")))
 }
 
 fn find_unhealed(course: &Course) -> Option<Failure> {

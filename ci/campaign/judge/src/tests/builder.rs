@@ -85,7 +85,11 @@ pub fn run() -> RecordBuilder {
 
 /// Like `run`, with more lines in the system's manifest.
 pub fn run_of(manifest: &str) -> RecordBuilder {
-    let out = tempfile::tempdir().unwrap();
+    run_in(tempfile::tempdir().unwrap(), manifest)
+}
+
+/// Like `run_of`, with the run's folder in `out`.
+pub fn run_in(out: TempDir, manifest: &str) -> RecordBuilder {
     fs::write(
         out.path().join("system.toml"),
         format!("{MANIFEST}{manifest}"),

@@ -162,6 +162,24 @@ fn only_injected_faults_beyond_the_contract_excuse_a_violation() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_power_loss_in_memory_excuses_a_violation() {
+    let wrong_under = |folder, kind| {
+        let out = tempfile::tempdir_in(folder).unwrap();
+        let run = super::builder::run_in(out, "").fault(kind, 5..7);
+        run.with(|it| it.value_read = 7)
+    };
+    let excused = vec![(wrong_under("/dev/shm", "power-loss"), "is in memory")];
+    assert_all("linearizability", Unknown, excused);
+
+    let table = vec![
+        (wrong_under("/dev/shm", "kill"), "returned 7"),
+        (wrong_under("/var/tmp", "power-loss"), "returned 7"),
+    ];
+    assert_all("linearizability", Invalid, table);
+}
+
+#[test]
 fn a_fault_beyond_the_contract_excuses_nothing_that_was_certain_before_it() {
     let paused = || run_of("contract.stands.pause = 'none'").fault("pause", 5..7);
     let found_at = |second| {

@@ -1,4 +1,4 @@
-//! Refuses power failures on a file system in memory.
+//! Detects a file system in memory, where a failure after a power loss proves nothing.
 //!
 //! No sync has an effect there, so some stores leave theirs out. MariaDB does that in `/dev/shm`.
 //! The simulated power failure would then take data that the store keeps on any real disk.
@@ -7,17 +7,18 @@ use std::path::Path;
 
 use tribunal_catalog::SystemInfo;
 
-/// Refuses a power failure of a system whose run is in this folder, which need not exist yet.
-pub fn check(info: &SystemInfo, folder: &Path) -> anyhow::Result<()> {
+/// Returns why this system may rightly lose data in a power failure, if its run is in this folder.
+/// The folder need not exist yet.
+pub fn doubt(info: &SystemInfo, folder: &Path) -> Option<String> {
     // A built-in node syncs on every file system.
-    if !info.is_built_in() && is_in_memory(folder) {
-        refuse!(
-            "{} is in memory (tmpfs), where stores may rightly skip their syncs, so a power failure \
-             would prove nothing; choose a folder on a disk with --out, such as /var/tmp/runs",
-            folder.display()
-        );
+    if info.is_built_in() || !is_in_memory(folder) {
+        return None;
     }
-    Ok(())
+    Some(format!(
+        "{} is in memory (tmpfs), where stores may rightly skip their syncs, so a power failure \
+         proves nothing; choose a folder on a disk with --out, such as /var/tmp/runs",
+        folder.display()
+    ))
 }
 
 /// Returns whether this folder, or the nearest one above it that exists, is on tmpfs or ramfs.
