@@ -107,6 +107,18 @@ pub fn assert_no_secret_below(folder: &Path, words: &str) {
 }
 
 #[test]
+fn a_password_that_is_a_plain_word_stays_in_no_file_of_a_node() {
+    let project = Project::new();
+    let manifest = MANIFEST.replace("echo \"secrets:", "exit 1; echo \"");
+    project.write("kv/system.toml", &manifest);
+
+    let failed = project.run(&format!("run kv {QUICK}"), &["--set=listed=planted"]);
+    assert_eq!(failed.code, 254);
+    let key = fs::read_to_string(project.0.path().join("tribunal-runs/latest/nodes/1/key"));
+    assert_eq!(key.unwrap(), "{set:listed}");
+}
+
+#[test]
 fn a_password_is_saved_by_its_name_and_a_replay_asks_for_it() {
     let project = Project::new();
     let manifest = r#"

@@ -49,6 +49,7 @@ use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 use tribunal_plan::UserOptions;
 use tribunal_plan::folder::{BY_CRASHES, RunFolder};
 use tribunal_plan::real_disk;
+use tribunal_report::pending_runs;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::Time;
 
@@ -134,6 +135,7 @@ pub fn run(
     let rights = PrivateMachine::obtain_rights();
 
     let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
+    pending_runs::add_own_run(folder.absolute())?;
     let setup = CrashSetup {
         plan,
         whole_cluster,

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex};
 
 use serde::{Deserialize, Serialize};
-use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::exit::{Conclusion, first_lines, write_error};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
@@ -57,11 +57,11 @@ impl Sighting {
 
     /// Returns the violation of a run: from its verdict, or else from what it has seen.
     fn of_run(run: &Path) -> Option<Sighting> {
-        let Some(report) = SavedReport::of_run(run) else {
+        let Some(report) = SavedReport::of_run(run).or_else(|| SavedReport::of_crashes(run)) else {
             return Sighting::read(run);
         };
         let verdict = report.verdict.filter(|it| *it == Conclusion::Invalid)?;
-        let says = report.short_reason().unwrap_or_default();
+        let says = first_lines(&report.explain().unwrap_or_default(), 1);
         Some(Sighting { verdict, says })
     }
 }

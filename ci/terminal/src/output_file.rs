@@ -62,7 +62,7 @@ impl FileKind {
             FileKind::JUnit => r#"<\?xml .*\n<testsuites name="tribunal" "#,
             FileKind::Baseline => r#"\s*\{\s*(\}|".*":\s*\{\s*"seconds":)"#,
             FileKind::Certificate => r#"\{"level":"[^"]+","order":\["#,
-            FileKind::Events => r"[\d.]+(ns|µs|ms|s): ",
+            FileKind::Events => r"([\d.]+(ns|µs|ms|s): .*\n){2}(.*\n)*[\d.]+(ns|µs|ms|s): n\d+",
             FileKind::Part => r#"\{"format":\d+,"of":"#,
             FileKind::Moments => r#"\{"format":\d+,"system":"#,
             FileKind::ManualPage => r"(\..*\n)*\.TH tribunal",
@@ -129,7 +129,7 @@ fn replace(
     fill: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>,
 ) -> io::Result<()> {
     if is_stream(path) {
-        return fill_file(&File::options().write(true).open(path)?, fill);
+        return fill_file(&File::options().append(true).open(path)?, fill);
     }
     check_replaceable(path, kind)?;
 
@@ -158,9 +158,12 @@ fn fill_file(
     writer.flush()
 }
 
-/// Returns whether the path names a pipe or a device, which has no content to lose.
+/// Returns whether the path names a pipe, a device or one of this process's descriptors. The shell
+/// may have connected the last to a file, which must not be replaced.
 fn is_stream(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir())
+    let descriptors = ["/dev/stdout", "/dev/stderr", "/dev/fd"];
+    descriptors.iter().any(|it| path.starts_with(it))
+        || fs::metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir())
 }
 
 /// Fails unless the file is missing, empty (as from `mktemp`), or a writable file of this kind.
@@ -218,6 +221,7 @@ mod tests {
             (&others_junit, FileKind::JUnit, false),
             ("{\"level\":\"info\"}", FileKind::Certificate, false),
             ("<!doctype html>\n<html>", FileKind::Report, false),
+            ("10s: kill n1\n20s: start it\n", FileKind::Events, false),
         ] {
             fs::write(&file, before).unwrap();
             assert_eq!(check(&file, kind).is_ok(), is_replaced, "{before}");

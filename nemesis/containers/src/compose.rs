@@ -76,13 +76,29 @@ impl<'a> Compose<'a> {
     /// which only Compose reads.
     pub fn variable(&self, name: &str) -> Option<String> {
         let chosen = self.request.variables.get(name).cloned();
-        chosen.or_else(|| std::env::var(name).ok()).or_else(|| {
-            let all = output_of(self.command().args(["config", "--environment"])).ok()?;
-            let value = all
-                .lines()
-                .find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
-            value.map(str::to_owned)
-        })
+        let inherited = chosen.or_else(|| std::env::var(name).ok());
+        inherited.or_else(|| self.value_in_env_file(name))
+    }
+
+    fn value_in_env_file(&self, name: &str) -> Option<String> {
+        let mut command = self.command();
+        command.args(["config", "--environment"]).env_remove(name);
+        let all = output_of(&mut command).ok()?;
+        let value = all
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+        value.map(str::to_owned)
+    }
+
+    /// Returns whether a variable has a value without `--set`: in the manifest, in a Compose file as
+    /// in `${SYNC:-always}`, or in `.env`.
+    pub fn has_default(&self, name: &str) -> bool {
+        let forms = [":-", "-", ":+", "+"].map(|operator| format!("${{{name}{operator}"));
+        let mut texts = self.files.iter().flat_map(std::fs::read_to_string);
+
+        !self.request.undeclared.iter().any(|it| it == name)
+            || texts.any(|text| forms.iter().any(|form| text.contains(form)))
+            || self.value_in_env_file(name).is_some()
     }
 
     /// Pulls the images of these services.
@@ -149,8 +165,15 @@ impl<'a> Compose<'a> {
     /// the variables of other files, and those that a service only passes on to its container.
     ///
     /// So print the project again without the variable, and see whether it differs or fails. Names
-    /// that begin with `COMPOSE_` configure Compose itself, and always count as used.
+    /// that begin with `COMPOSE_` configure Compose itself, and always count as used. So does the
+    /// variable of a secret or a config, whose value the project does not show.
     fn may_have_effect(&self, name: &str, project: &Json) -> bool {
+        let tables = ["secrets", "configs"].map(|key| project[key].as_object());
+        let mut sources = tables.into_iter().flatten().flat_map(|it| it.values());
+        if sources.any(|source| source["environment"] == name) {
+            return true;
+        }
+
         let without = output_of(self.config().env_remove(name)).ok();
         let without = without.and_then(|it| serde_json::from_str::<Json>(&it).ok());
         name.starts_with("COMPOSE_") || without.as_ref() != Some(project)

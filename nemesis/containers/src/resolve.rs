@@ -56,7 +56,8 @@ fn resolve_uncached(
 ) -> Result<ContainerStack, String> {
     let compose = Compose::new(request)?;
     let mut project = compose.read_project(progress)?;
-    let secret_variables = secret_variables(&project, &request.variables);
+    let secret_variables =
+        secret_variables(&project, &request.variables, |it| compose.has_default(it));
     declare_secrets(request, &secret_variables);
 
     // A service that is left out may still build an image that others need.
@@ -108,11 +109,12 @@ fn resolve_uncached(
 }
 
 fn declare_secrets(request: &StackRequest, names: &[String]) {
-    // A value that the Compose files contain anyway, such as `postgres`, is not masked in reports.
-    let texts = request.files.iter().flat_map(std::fs::read_to_string);
-    let public = String::from_iter(texts);
+    for file in &request.files {
+        secrets::declare_public(&file.to_string_lossy());
+        secrets::declare_public(&std::fs::read_to_string(file).unwrap_or_default());
+    }
     for name in names {
-        secrets::declare(name, &request.variables[name], &public);
+        secrets::declare(name, &request.variables[name]);
     }
 }
 

@@ -4,6 +4,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use tribunal_cluster::fd_limit;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_nemesis::node_name;
 use tribunal_plan::folder::{RunFolder, verdict_of_sighting};
@@ -25,6 +26,10 @@ pub async fn watch(
             place = live_check.await_violation() => format!("no order explains the history {place}"),
             says = await_broken_node(live) => says,
         };
+        // Nodes also crash if the host has no space or no descriptors left.
+        if folder.check_space().is_err() || fd_limit::check().is_err() {
+            return save_suspicion(folder, &says);
+        }
         save(folder, verdict_of_sighting(folder.absolute()), says);
     };
     // A test may also fail on its own leftovers, which only the control run would show.
@@ -38,7 +43,7 @@ pub async fn watch(
 }
 
 /// Saves a failure for which the run may still find an excuse, such as an overloaded host.
-pub(crate) fn save_suspicion(folder: &RunFolder, says: &str) {
+pub fn save_suspicion(folder: &RunFolder, says: &str) {
     let says = format!("{says}, and the run ended before it could confirm that");
     save(folder, Conclusion::Unknown, says);
 }

@@ -93,6 +93,7 @@ impl RunFolder {
     pub fn create_named(out: &Path, system: &str, suffix: &str) -> anyhow::Result<RunFolder> {
         let creating = || format!("create a run's folder in {}", out.display());
         create_out(out).map_err(|error| create_error(out, &error))?;
+        secrets::declare_public(&std::path::absolute(out)?.to_string_lossy());
         // No other run may start between counting and linking, or `latest` could be the older one.
         let _folder = lock_folder(out).with_context(creating)?;
         let mut number = last_number(out, system).with_context(creating)? + 1;

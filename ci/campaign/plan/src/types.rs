@@ -138,9 +138,7 @@ impl SettingArg {
             return Ok(self.clone());
         }
         let value = secrets::value_of(&self.name).map_err(usage)?;
-        // The secret may be the name of the project's folder, which must stay in paths.
-        let folder = std::env::current_dir().unwrap_or_default();
-        secrets::declare(&self.name, &value, &folder.to_string_lossy());
+        secrets::declare(&self.name, &value);
         Ok(SettingArg::new(&self.name, &value))
     }
 

@@ -11,6 +11,7 @@
 //!   only once. But if the only violation was that a shortened wait ran out, the nodes may just
 //!   have been slow. The verdict is then unknown.
 
+use tribunal_conduct::sightings::save_suspicion;
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel};
 use tribunal_terminal::units::Time;
@@ -70,6 +71,8 @@ impl TrialCluster {
             {
                 // Keep the number of crashes in which the search saw this kind of violation.
                 repeated.count = case.count;
+                // The contract may still excuse the case, which is decided at the end.
+                save_suspicion(&self.folder, &repeated.violation.says);
                 report.add(repeated);
                 return Ok(());
             }

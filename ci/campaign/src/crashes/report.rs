@@ -25,7 +25,7 @@ use tribunal_nemesis::disk::crash::DiskModel;
 use tribunal_plan::Plan;
 use tribunal_plan::contract::beyond_contract_reason;
 use tribunal_plan::folder::{RunFolder, write};
-use tribunal_report::files::CRASHES;
+use tribunal_report::files::{CRASHES, SIGHTING};
 use tribunal_report::tested_program::TestedProgram;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{CliOutput, OutputFormat};
@@ -206,6 +206,8 @@ impl CrashReport {
             let json = serde_json::to_string_pretty(&output)?;
             write(&report.run.join(CRASHES), &json)?;
         }
+        // The report replaces this file, which exists only after a violation.
+        let _ = std::fs::remove_file(report.run.join(SIGHTING));
         output.print(format, |_| text)
     }
 

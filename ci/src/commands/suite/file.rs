@@ -200,7 +200,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("s.toml");
         std::fs::write(&path, text).unwrap();
-        let read = read(&path, crate::commands::usage_error).map_err(|error| error.to_string());
+        let mut read = read(&path, crate::commands::usage_error).map_err(|error| error.to_string());
+        // Each call has another folder.
+        for entry in read.iter_mut().flatten() {
+            assert_eq!(std::mem::take(&mut entry.suite), path);
+        }
         read.map_err(|error| error.rsplit('/').next().unwrap_or_default().to_owned())
     }
 

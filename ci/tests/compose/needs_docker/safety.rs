@@ -122,7 +122,8 @@ fn a_variable_that_feeds_a_secret_is_in_no_file_and_no_output() {
     );
     let flags =
         "run compose.yaml --faults none --time 1s --set KEY=planted-1 --set LOGIN=planted-2";
-    let (_, answer, said) = project.run(flags, &["true"]);
+    let (code, answer, said) = project.run(flags, &["true"]);
+    assert!(code <= 2, "{said}");
 
     assert_has(&project.log("db"), &["has ********* pg://me:*********@db"]);
     assert!(!format!("{answer}{said}").contains("planted"));

@@ -82,6 +82,7 @@ impl Manifest {
         let text = std::fs::read_to_string(&file).map_err(unreadable)?;
         let says = parse_without_compose(&file, &text, chosen)?;
         let path = file.canonicalize().map_err(unreadable)?;
+        secrets::declare_public(&path.to_string_lossy());
         let here = path.parent().unwrap_or(Path::new("/")).to_owned();
         Ok(Manifest { path, here, says })
     }
@@ -107,6 +108,7 @@ impl Manifest {
             .canonicalize()
             .map_err(unreadable)?;
         let path = here.join(file.file_name().unwrap_or_default());
+        secrets::declare_public(&path.to_string_lossy());
         Ok(Manifest { path, here, says })
     }
 
@@ -363,7 +365,8 @@ fn parse(
     let mut fields = toml_fields::parse(text)?;
     add_compose_services(&mut fields, compose_services)?;
     expand_shipped_services(&mut fields)?;
-    secrets::places::declare_chosen(&fields, chosen, text);
+    secrets::declare_public(text);
+    secrets::places::declare_chosen(&fields, chosen);
     apply_settings(&mut fields, chosen)?;
 
     // Read the `[service.NAME]` tables apart from the rest. `set_services` joins them again.

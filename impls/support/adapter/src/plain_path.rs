@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 /// Returns whether a text has spaces, quotes or the like, so that a program may parse it. An
 /// argument such as `--config={here}/db.conf` has none.
 pub(crate) fn is_code(text: &str) -> bool {
-    !text.chars().all(|it| is_plain(it) || "=:,@%".contains(it))
+    !text
+        .chars()
+        .all(|it| is_plain(it) || !it.is_ascii() || "=:,@%".contains(it))
 }
 
 fn is_plain(character: char) -> bool {
@@ -29,13 +31,29 @@ pub fn plain_text(path: &Path) -> String {
     plain_path(path).to_string_lossy().into_owned()
 }
 
-/// Returns the text for a path to the user's own files. Outside of code it stays as it is, because
-/// some programs resolve `{here}/..` without following links.
+/// Returns the text for a path to the user's own files. It gets a link only where it would become
+/// code, because some programs go up from a path without following links.
 pub(crate) fn project_text(path: &Path, is_in_code: bool) -> String {
-    if is_in_code {
+    let text = path.to_string_lossy();
+    if is_in_code && is_code(&text) {
         return plain_text(path);
     }
-    path.to_string_lossy().into_owned()
+    text.into_owned()
+}
+
+/// Like [`project_text`] within code, for a path and the text that follows it. If the path gets a
+/// link, each leading `/..` of that text is resolved first, since it would lead out of the link.
+pub(crate) fn project_text_before(path: &Path, after: &str) -> String {
+    let (mut path, mut after) = (path, after);
+    let is_in_code = true;
+    if is_code(&path.to_string_lossy()) {
+        while let (Some(parent), Some(rest)) = (path.parent(), after.strip_prefix("/.."))
+            && !rest.starts_with(|it| it != '/' && is_plain(it))
+        {
+            (path, after) = (parent, rest);
+        }
+    }
+    project_text(path, is_in_code) + after
 }
 
 fn plain_path(path: &Path) -> PathBuf {
@@ -89,4 +107,21 @@ fn link_to(target: &Path) -> PathBuf {
 #[cfg(windows)]
 fn link_to(target: &Path) -> PathBuf {
     target.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_way_out_of_an_unusual_folder_needs_no_link() {
+        for (here, after, text) in [
+            ("/kv/my tests", "/../build' && ls", "/kv/build' && ls"),
+            ("/kv/my tests/a", "/../..", "/kv"),
+            ("/kv/tests", "/../build", "/kv/tests/../build"),
+            ("/josé/job@2", "/..", "/josé/job@2/.."),
+        ] {
+            assert_eq!(project_text_before(Path::new(here), after), text);
+        }
+    }
 }

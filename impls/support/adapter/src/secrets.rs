@@ -16,10 +16,14 @@ pub mod files;
 pub(crate) mod places;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use parking_lot::RwLock;
 use regex_lite::Regex;
+
+/// The variables from which the built-in clients take their password, in any `environment`.
+pub const PASSWORD_VARIABLES: [&str; 2] = ["PGPASSWORD", "REDISCLI_AUTH"];
 
 /// The length from which any value is unlike the words and numbers in a report. Passwords such as
 /// `postgres` and `tribunal` are shorter, and masking them would ruin paths and commands.
@@ -32,6 +36,12 @@ const MIXED_UNLIKE_WORDS_MIN: usize = 6;
 /// The secrets of this process. They are global, because every message and file must be masked.
 static SECRETS: RwLock<Vec<Secret>> = RwLock::new(Vec::new());
 
+/// The texts from [`declare_public`], and the working folder.
+static PUBLIC_TEXTS: LazyLock<RwLock<BTreeSet<String>>> = LazyLock::new(|| {
+    let folder = std::env::current_dir().unwrap_or_default();
+    RwLock::new([folder.to_string_lossy().into_owned()].into())
+});
+
 /// A setting with its value. It has no `Debug`, `Display` or `Serialize`, on purpose.
 struct Secret {
     name: String,
@@ -40,16 +50,25 @@ struct Secret {
     spellings: Vec<String>,
 }
 
-/// Makes a setting with this value a secret. A value within `public`, such as the manifest's text,
-/// is still left out of the options, but is not masked in other text.
-pub fn declare(name: &str, value: &str, public: &str) {
+/// Notes a text that reports and campaign files must be able to quote, such as a manifest or its
+/// path. A secret within it is still left out of the options, but is not masked in other text.
+pub fn declare_public(text: &str) {
+    PUBLIC_TEXTS.write().insert(text.to_owned());
+    for secret in SECRETS.write().iter_mut() {
+        secret.spellings.retain(|it| !text.contains(it));
+    }
+}
+
+/// Makes a setting with this value a secret.
+pub fn declare(name: &str, value: &str) {
     if value.is_empty() || is_secret(name, value) {
         return;
     }
 
     let mut spellings = Vec::new();
     for text in [Some(value), url_password(value)].into_iter().flatten() {
-        if is_unlike_words(text) && !public.contains(text) {
+        let is_public = PUBLIC_TEXTS.read().iter().any(|it| it.contains(text));
+        if is_unlike_words(text) && !is_public {
             spellings.extend([text.to_owned(), escape_for_json(text)]);
         }
     }
@@ -128,6 +147,14 @@ pub fn mask(text: &str) -> Cow<'_, str> {
     text
 }
 
+/// Like [`mask`], for a text into which Tribunal itself has put the values. This also replaces a
+/// value that looks like ordinary text.
+fn mask_all(text: &str) -> String {
+    let secrets = SECRETS.read();
+    let replace = |text: String, it: &Secret| text.replace(&it.value, &placeholder(&it.name));
+    secrets.iter().fold(text.to_owned(), replace)
+}
+
 /// Like [`mask`], for one word of a Tribunal command. The word `NAME=VALUE` becomes `NAME`, even if
 /// the value looks like ordinary text.
 pub fn mask_word(word: &str) -> Cow<'_, str> {
@@ -144,11 +171,10 @@ pub fn mask_word(word: &str) -> Cow<'_, str> {
 /// is missing, the shell stops and names it.
 pub fn shell_word(text: &str) -> String {
     let secrets = SECRETS.read();
-    let masked = Vec::from_iter(secrets.iter().filter(|it| !it.spellings.is_empty()));
-    quote_around(text, &masked)
+    quote_around(text, &secrets)
 }
 
-fn quote_around(text: &str, secrets: &[&Secret]) -> String {
+fn quote_around(text: &str, secrets: &[Secret]) -> String {
     let Some((secret, others)) = secrets.split_first() else {
         // Unlike `$'…'`, single quotes work in every shell, also around line breaks.
         return format!("'{}'", text.replace('\'', r"'\''"));
@@ -191,8 +217,8 @@ mod tests {
 
     #[test]
     fn a_secret_is_masked_in_text_and_in_json() {
-        declare("quoted", "a\"b\\c-1", "");
-        declare("url", "redis://me:p4ss-in-url@db", "");
+        declare("quoted", "a\"b\\c-1");
+        declare("url", "redis://me:p4ss-in-url@db");
         let json = serde_json::json!({ "error": "refused a\"b\\c-1" }).to_string();
         assert_eq!(mask(&json), r#"{"error":"refused {set:quoted}"}"#);
         assert_eq!(
@@ -203,8 +229,10 @@ mod tests {
 
     #[test]
     fn a_value_like_ordinary_text_is_hidden_only_as_a_setting() {
-        for (name, value, public) in [("word", "valid", ""), ("own", "my-kv-1", "name = my-kv-1")] {
-            declare(name, value, public);
+        for (name, value) in [("word", "hunterx"), ("own", "my-kv-1")] {
+            declare(name, value);
+            declare_public("/home/my-kv-1/system.toml");
+            assert_eq!(mask_all(value), placeholder(name));
             assert_eq!(mask(value), value);
             assert_eq!(mask_word(&format!("{name}={value}")), name);
             assert_eq!(

@@ -39,7 +39,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::Nodes;
-use crate::plain_path::{is_code, plain_text, project_text};
+use crate::plain_path::{is_code, plain_text, project_text, project_text_before};
 use crate::system::{NodeNumber, NodePlan};
 use crate::toml_fields::parsed_from_text;
 
@@ -364,7 +364,16 @@ impl Template {
         is_in_code: bool,
     ) -> String {
         let mut text = String::new();
-        for token in &self.tokens {
+        let mut tokens = self.tokens.iter().peekable();
+        while let Some(token) = tokens.next() {
+            if let (Token::Here, Some(Token::Text(after))) = (token, tokens.peek())
+                && is_in_code
+            {
+                text += &project_text_before(&context.manifest_folder(), after);
+                tokens.next();
+                continue;
+            }
+
             text += &match (token, context.plan, subject) {
                 (Token::Text(plain), ..) => plain.clone(),
                 (Token::Here, ..) => project_text(&context.manifest_folder(), is_in_code),
@@ -382,7 +391,7 @@ impl Template {
                 (Token::Host, _, Some((node, _))) => {
                     context.nodes.unwrap_or(&Nodes::default()).host(*node)
                 }
-                (Token::Run, Some(plan), _) => plain_text(&plan.run_folder()),
+                (Token::Run, Some(plan), _) => plain_text(plan.run_folder()),
                 (Token::AddressOf(node), Some(plan), _) => context.address_at(None, *node, plan),
                 (Token::AddressOfService(name), Some(plan), _) => {
                     context.address_at(Some(name), 1, plan)
@@ -707,8 +716,8 @@ mod tests {
             ("{host} {others:{host}} {run}", "n2 n1,n3 /run"),
             ("{n1} {n2} {n9}", "127.1.2.1 127.1.0.2 "),
             (
-                "{data} {folder} {here}",
-                "/run/nodes/2/data /run/nodes/2 /my kv",
+                "{data}:{folder}:{here}",
+                "/run/nodes/2/data:/run/nodes/2:/my kv",
             ),
         ] {
             assert_eq!(filled(text).unwrap(), expected, "{text}");

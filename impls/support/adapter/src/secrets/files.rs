@@ -13,7 +13,7 @@ use memchr::memmem;
 use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{SECRETS, mask};
+use super::{SECRETS, mask_all};
 
 /// The private files of this process, by the paths of their links. Dropping one removes its file.
 static PRIVATE_FILES: Mutex<BTreeMap<PathBuf, TempPath>> = Mutex::new(BTreeMap::new());
@@ -27,7 +27,7 @@ const DATA_FOLDERS: [&str; 2] = ["data", "shared"];
 
 /// Writes one of a node's `files`.
 pub(crate) fn write(path: &Path, text: &str) -> io::Result<()> {
-    if mask(text) == text {
+    if mask_all(text) == text {
         return fs::write(path, text);
     }
 
@@ -55,13 +55,6 @@ pub fn with_secrets(folder: &Path) -> Vec<(PathBuf, String)> {
 /// Removes all secrets from the files in a run's folder, except from the nodes' data. Also removes
 /// the run's private files, even if its folder is gone.
 pub fn hide_in(folder: &Path) {
-    let secrets = SECRETS.read();
-    let spellings = Vec::from_iter(secrets.iter().flat_map(|it| it.spellings.clone()));
-    drop(secrets);
-    if spellings.is_empty() {
-        return;
-    }
-
     let mut all = PRIVATE_FILES.lock();
     for (link, _private) in all.extract_if(.., |link, _| link.starts_with(folder)) {
         // A link that stays leads nowhere.
@@ -69,6 +62,10 @@ pub fn hide_in(folder: &Path) {
     }
     drop(all);
 
+    let spellings = Vec::from_iter(SECRETS.read().iter().flat_map(|it| it.spellings.clone()));
+    if spellings.is_empty() {
+        return;
+    }
     for path in files_below(folder) {
         if let Err(error) = overwrite(&path, &spellings) {
             tracing::warn!(%error, "cannot remove secrets from {}", path.display());
@@ -95,7 +92,7 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 fn replace_link(link: &Path) -> io::Result<()> {
     let text = fs::read_to_string(link)?;
     fs::remove_file(link)?;
-    fs::write(link, &*mask(&text))
+    fs::write(link, mask_all(&text))
 }
 
 /// Overwrites each secret with stars. The file keeps its length, because reports and indexes refer
@@ -142,7 +139,7 @@ mod tests {
     #[test]
     fn a_secret_leaves_logs_and_files_but_not_the_nodes_data() {
         const SECRET: &str = "in-a-log-1";
-        declare("logged", SECRET, "");
+        declare("logged", SECRET);
         let folder = tempfile::tempdir().unwrap();
         let [log, conf, table] = ["log", "conf", "data/table"].map(|it| folder.path().join(it));
         let first_piece = ".".repeat(PIECE_BYTES as usize - 3);

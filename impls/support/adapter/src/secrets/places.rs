@@ -3,15 +3,12 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{declare, is_password_in_url, placeholder, url_password};
+use super::{PASSWORD_VARIABLES, declare, is_password_in_url, placeholder, url_password};
 use crate::settings::Settings;
 
-/// The variables from which the built-in clients take their password, in any `environment`.
-const PASSWORD_VARIABLES: [&str; 2] = ["PGPASSWORD", "REDISCLI_AUTH"];
-
 /// Declares the chosen settings that are secrets. `fields` is the manifest before its settings are
-/// filled in, and `text` is its source.
-pub(crate) fn declare_chosen(fields: &DeTable<'_>, chosen: &Settings, text: &str) {
+/// filled in.
+pub(crate) fn declare_chosen(fields: &DeTable<'_>, chosen: &Settings) {
     for (name, value) in chosen {
         let default = find(fields, &["settings", name]).and_then(DeValue::as_str);
         // A default is in the manifest, where a replay finds it again.
@@ -19,7 +16,7 @@ pub(crate) fn declare_chosen(fields: &DeTable<'_>, chosen: &Settings, text: &str
             continue;
         }
         if url_password(value).is_some() || feeds_secret(fields, name) {
-            declare(name, value, text);
+            declare(name, value);
         }
     }
 }
