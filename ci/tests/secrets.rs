@@ -3,17 +3,19 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
 
-use crate::support::{Done, TestFolder, command, done};
+use crate::support::{Done, Killed, TestFolder, command, done, until};
 
 /// All planted secrets begin like this.
 const PLANTED: &str = "planted";
 
-/// The settings for `MANIFEST`. One has characters that need quotes and escapes.
+/// The settings for `MANIFEST`. Two have characters that need quotes and escapes.
 const SECRETS: [&str; 4] = [
     "--set=listed=planted'1\"<&",
     "--set=in-url=planted-2",
-    "--set=in-variable=planted-3",
+    "--set=in-variable=planted{node}3",
     "--set=url=pg://me:planted-4@db",
 ];
 
@@ -94,7 +96,12 @@ impl Project {
 
 /// Fails if a file has a planted secret. `words` is the command that came before.
 pub fn assert_no_secret_below(folder: &Path, words: &str) {
-    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+    // The empty folder for private files goes a moment after its command, perhaps just now.
+    let entries = match fs::read_dir(folder) {
+        Err(_) if !folder.exists() => return,
+        entries => entries.unwrap(),
+    };
+    for entry in entries.map(Result::unwrap) {
         let path = entry.path();
         if entry.file_type().unwrap().is_dir() {
             assert_no_secret_below(&path, words);
@@ -116,6 +123,27 @@ fn a_password_that_is_a_plain_word_stays_in_no_file_of_a_node() {
     assert_eq!(failed.code, 254);
     let key = fs::read_to_string(project.0.path().join("tribunal-runs/latest/nodes/1/key"));
     assert_eq!(key.unwrap(), "{set:listed}");
+}
+
+#[test]
+fn a_killed_run_leaves_no_private_file() {
+    let project = Project::new();
+    let manifest = MANIFEST.replace("echo \"secrets:", "touch started; exec sleep 600; echo \"");
+    project.write("kv/system.toml", &manifest);
+    let mut command = command(&["run", "kv", "--faults", "none", SECRETS[0]]);
+    command.current_dir(&project.0).stderr(Stdio::null());
+    let run = Killed(command.env("TMPDIR", project.0.path()).spawn().unwrap());
+
+    let node = project.0.path().join("tribunal-runs/latest/nodes/1");
+    assert!(until(Duration::from_secs(60), || node
+        .join("started")
+        .exists()));
+    assert!(node.join("key").exists());
+    drop(run);
+    let private = fs::read_link(node.join("key")).unwrap();
+    let is_gone = || !private.parent().unwrap().exists();
+    assert!(until(Duration::from_secs(10), is_gone));
+    assert_no_secret_below(project.0.path(), "run");
 }
 
 #[test]
@@ -163,7 +191,7 @@ mod core_sweeps {
     const VARIABLES: [(&str, &str); 4] = [
         ("TRIBUNAL_SECRET_LISTED", "planted'1\"<&"),
         ("TRIBUNAL_SECRET_IN_URL", "planted-2"),
-        ("TRIBUNAL_SECRET_IN_VARIABLE", "planted-3"),
+        ("TRIBUNAL_SECRET_IN_VARIABLE", "planted{node}3"),
         ("TRIBUNAL_SECRET_URL", "pg://me:planted-4@db"),
     ];
 
@@ -241,7 +269,8 @@ mod core_sweeps {
             .envs(VARIABLES)
             .env("TRIBUNAL_SECRET_BY_NAME", "planted-5");
         let started = done(&script.output().unwrap());
-        let all = "planted'1\"<& pg://me:planted-2@db pg://me:planted-4@db planted-3 planted-5";
+        let all =
+            "planted'1\"<& pg://me:planted-2@db pg://me:planted-4@db planted{node}3 planted-5";
         assert_eq!(
             started.stdout,
             format!("secrets: {all}\n"),

@@ -349,6 +349,7 @@ mod tests {
 
         let mut endless = MomentMemory::new("my/kv".to_owned());
         endless.seconds = 1e30;
+        fs::remove_file(&file).unwrap();
         endless.write(&file).unwrap();
         let error = MomentMemory::read(&file).unwrap_err().to_string();
         assert!(error.contains("`seconds`"), "{error}");

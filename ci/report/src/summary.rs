@@ -41,7 +41,7 @@ use tribunal_terminal::units::{HumanTime, Time, plural};
 use super::assertions::AssertionTotal;
 use super::counts::OpCounts;
 use super::coverage::Coverage;
-use super::files::CAMPAIGN;
+use super::files::{CAMPAIGN, VERDICT};
 use super::hosts::Hosts;
 use super::moment_summary::MomentSummary;
 use super::run::{Check, RunNote, RunReport, ThinKind};
@@ -479,8 +479,9 @@ impl Summary {
         let worst = self.kinds.first();
         let worst = worst.filter(|group| group.verdict == Conclusion::Invalid);
         let run = worst.map(|group| &group.runs[0].run);
-        // `shrink` needs the campaign file that a run leaves in its folder.
-        let run = run.filter(|run| run.join(CAMPAIGN).exists());
+        // `shrink` needs the campaign file that a run leaves in its folder, and the verdict that a
+        // killed run lacks.
+        let run = run.filter(|run| run.join(CAMPAIGN).exists() && run.join(VERDICT).exists());
         run.map_or_else(String::new, |run| {
             format!("\nsmaller: {} shrink {}", program::name(), shell_path(run))
         })

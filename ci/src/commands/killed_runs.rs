@@ -8,8 +8,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tribunal_adapter::secrets;
-use tribunal_plan::folder::verdict_of_sighting;
+use tribunal_plan::folder::{hide_secrets, verdict_of_sighting};
 use tribunal_report::files::{OWN_WORKLOAD, VERDICT};
 use tribunal_report::part_lock::PartLock;
 use tribunal_report::pending_runs::{PendingRuns, Sighting};
@@ -28,8 +27,7 @@ pub async fn check(lock: &PartLock, interrupt: &Interrupt) -> anyhow::Result<()>
     for list in PendingRuns::of_part(lock.part_file()) {
         let runs = list.runs().into_iter();
         for run in runs.filter(|run| !run.join(VERDICT).exists()) {
-            // The killed process could not do this.
-            secrets::files::hide_in(&run);
+            hide_secrets(&run);
             tokio::select! {
                 checked = check_history(&run) => checked?,
                 // The lists stay, so the next start checks these runs.

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use tribunal_histories::ReadOptions;
 use tribunal_pages::run_page::RunPage;
-use tribunal_plan::folder::no_run_error;
+use tribunal_plan::folder::{hide_secrets, no_run_error};
 use tribunal_report::files::{CAMPAIGN, HISTORY, REPORT, VERDICT};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::missing_path;
@@ -46,6 +46,9 @@ pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     }
     if !has(VERDICT) && !has(CAMPAIGN) {
         return Err(no_run_error(&args.run, VERDICT, "report"));
+    }
+    if !is_history {
+        hide_secrets(&args.run);
     }
     let picture = match is_history {
         true => read_history(&args.run)?,

@@ -33,6 +33,7 @@
 //! impossible, `lifecycle::exposure` watches the nodes.
 
 use anyhow::Context;
+use tribunal_adapter::secrets::private_folder;
 use tribunal_containers::Session;
 use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::schedule::Schedule;
@@ -256,6 +257,12 @@ fn try_switch(system: &SystemPlan, needs: SwitchNeeds, net_use: NetUse) -> anyho
 
 /// Starts the inner process, waits for it, and returns its exit code.
 fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
+    // This comes first. Its janitor would otherwise inherit the pipe whose end a `Session` waits for.
+    if let Some(folder) = private_folder::for_inner_process().context("create a private folder")? {
+        // SAFETY: this process has only one thread, or it could not enter namespaces.
+        unsafe { std::env::set_var(private_folder::VARIABLE, folder) };
+    }
+
     // Containers need preparation in the outer process. A `Session` obtains the user ids that their
     // images use, and starts a process that cleans up afterwards. `end` waits for that clean-up.
     let mut session = None;

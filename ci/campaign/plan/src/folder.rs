@@ -316,6 +316,17 @@ impl CampaignOutline {
     }
 }
 
+/// Removes from a run's folder the secrets whose values this process can find. A run that was killed
+/// could not do that itself.
+pub fn hide_secrets(run: &Path) {
+    for name in CampaignOutline::of_run(run).set {
+        if let Ok(value) = secrets::value_of(&name) {
+            secrets::declare(&name, &value);
+        }
+    }
+    secrets::files::hide_in(run);
+}
+
 /// Returns the verdict for a violation that this run has seen, if it ends before it is judged. Faults
 /// beyond the contract, and power losses in memory, might have excused it.
 pub fn verdict_of_sighting(run: &Path) -> Conclusion {

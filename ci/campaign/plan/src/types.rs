@@ -156,13 +156,20 @@ impl FromStr for SettingArg {
             Some((name, value)) if !name.is_empty() && !value.is_empty() => {
                 Ok(SettingArg::new(name, value))
             }
-            None if !text.is_empty() => Ok(SettingArg {
+            None if is_name(text) => Ok(SettingArg {
                 name: text.to_owned(),
                 value: None,
             }),
             _ => Err(format!("expected NAME=VALUE, not `{text}`")),
         }
     }
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty()
+        && text
+            .chars()
+            .all(|it| it.is_alphanumeric() || "-_.".contains(it))
 }
 
 impl fmt::Display for SettingArg {

@@ -108,6 +108,8 @@ impl SoakPart {
             }
         }
         for group in std::mem::take(&mut earlier.earlier_violations) {
+            // The killed run counts, so its seed is not run again.
+            self.runs_before += group.runs.len();
             earlier.summary.add_group(group);
         }
         eprintln!(

@@ -154,7 +154,11 @@ impl Baseline {
             };
             let read: SuiteFigures = serde_json::from_str(&text).map_err(|error| {
                 let (line, column) = (error.line(), error.column());
-                usage(format!("{}:{line}:{column}: {error}", path.display()))
+                let remedy = "if it is no baseline of this suite, rename it";
+                usage(format!(
+                    "{}:{line}:{column}: {error}; {remedy}",
+                    path.display()
+                ))
             })?;
             all.0.insert(suite.clone(), read);
         }

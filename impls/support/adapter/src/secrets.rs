@@ -11,9 +11,11 @@
 //! |---|---|
 //! | `places` | the places in a manifest that take a secret |
 //! | [`files`] | secrets in the folder of a run |
+//! | [`private_folder`] | the place for files that have a secret |
 
 pub mod files;
 pub(crate) mod places;
+pub mod private_folder;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -106,8 +108,8 @@ pub fn value_of(name: &str) -> Result<String, String> {
 
     given.or_else(known).ok_or_else(|| {
         format!(
-            "the setting `{name}` has no value; expected NAME=VALUE, or for a secret, which \
-             Tribunal never saves: export {variable}=VALUE"
+            "the setting `{name}` has no value. If it is a secret, which Tribunal does not save, \
+             export {variable}=VALUE. Otherwise, --set takes NAME=VALUE"
         )
     })
 }
@@ -181,7 +183,10 @@ fn quote_around(text: &str, secrets: &[Secret]) -> String {
     };
     let parts = text.split(&secret.value);
     let parts = Vec::from_iter(parts.map(|part| quote_around(part, others)));
-    parts.join(&format!("\"${{{}:?}}\"", variable(&secret.name)))
+    parts.join(&format!(
+        "\"${{{}:?export this secret}}\"",
+        variable(&secret.name)
+    ))
 }
 
 /// Returns the password of the first URL in a text that has one (RFC 3986, §3.2.1).

@@ -3,13 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::LazyLock;
 
+use regex_lite::Regex;
 use serde::de::Error as _;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::did_you_mean::did_you_mean;
 use crate::manifest_schema::expand_shipped_services;
+use crate::secrets::is_secret;
 use crate::toml_fields::{self, TomlError};
 
 /// The values of settings, by name.
@@ -62,6 +65,16 @@ pub(crate) fn apply_settings(fields: &mut DeTable<'_>, chosen: &Settings) -> Res
             }
         }
     }
+
+    // The password is no template, so it gets its secrets without escapes.
+    let client = fields.get_mut("client").map(Spanned::get_mut);
+    if let Some(DeValue::Table(client)) = client
+        && let Some(DeValue::String(password)) = client.get_mut("password").map(Spanned::get_mut)
+        && let Ok(filled) = insert_values(password, &settings)
+    {
+        *password = filled.into();
+    }
+
     let mut fields = fields.iter_mut();
     fields.try_for_each(|(_, value)| fill_value(value, &settings))
 }
@@ -85,8 +98,22 @@ fn fill_value(value: &mut Spanned<DeValue<'_>>, settings: &Settings) -> Result<(
     }
 }
 
-/// Replaces each `{set:NAME}` in a text.
+/// Replaces each `{set:NAME}` in a template. Unlike other values, a secret has no placeholders, so
+/// its words in braces are escaped.
 pub fn fill_text(text: &str, settings: &Settings) -> Result<String, TomlError> {
+    static WORD_IN_BRACES: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\{[a-z0-9]+\}").expect("the pattern is valid"));
+
+    let mut settings = settings.clone();
+    for (name, value) in &mut settings {
+        if is_secret(name, value) {
+            *value = WORD_IN_BRACES.replace_all(value, "{$0}").into_owned();
+        }
+    }
+    insert_values(text, &settings)
+}
+
+fn insert_values(text: &str, settings: &Settings) -> Result<String, TomlError> {
     let mut parts = text.split(PREFIX);
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {

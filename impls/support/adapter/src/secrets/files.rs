@@ -13,7 +13,7 @@ use memchr::memmem;
 use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{SECRETS, mask_all};
+use super::{SECRETS, mask_all, private_folder};
 
 /// The private files of this process, by the paths of their links. Dropping one removes its file.
 static PRIVATE_FILES: Mutex<BTreeMap<PathBuf, TempPath>> = Mutex::new(BTreeMap::new());
@@ -31,16 +31,16 @@ pub(crate) fn write(path: &Path, text: &str) -> io::Result<()> {
         return fs::write(path, text);
     }
 
-    // Only the user can read a temporary file.
-    let mut private = NamedTempFile::with_prefix("tribunal-secret-")?;
+    let mut private = NamedTempFile::new_in(private_folder::path()?)?;
     private.write_all(text.as_bytes())?;
     // The node may have an earlier version of the file. If that cannot be removed, the link fails.
     let _ = fs::remove_file(path);
     #[cfg(unix)]
     std::os::unix::fs::symlink(private.path(), path)?;
 
-    let mut all = PRIVATE_FILES.lock();
-    all.insert(path.to_owned(), private.into_temp_path());
+    PRIVATE_FILES
+        .lock()
+        .insert(path.to_owned(), private.into_temp_path());
     Ok(())
 }
 

@@ -15,10 +15,17 @@ pub(crate) fn declare_chosen(fields: &DeTable<'_>, chosen: &Settings) {
         if default == Some(value) {
             continue;
         }
-        if url_password(value).is_some() || feeds_secret(fields, name) {
+        if url_password(value).is_some() || is_clients_password(value) || feeds_secret(fields, name)
+        {
             declare(name, value);
         }
     }
+}
+
+/// Returns whether a built-in client finds this value as its password in Tribunal's own environment.
+fn is_clients_password(value: &str) -> bool {
+    let mut passwords = PASSWORD_VARIABLES.iter().flat_map(std::env::var);
+    passwords.any(|password| password == value)
 }
 
 fn feeds_secret(fields: &DeTable<'_>, setting: &str) -> bool {
