@@ -18,7 +18,7 @@ tcp = socket.create_server(("127.0.0.1", 7000 + me))
 def send():
     for number in itertools.count():
         udp.sendto(number.to_bytes(4, "big") + os.urandom(4000), ("127.0.0.1", 7003 - me))
-        time.sleep(0.02)
+        time.sleep(0.0002)  # often enough to meet the very end of a hold
 
 threading.Thread(target=send, daemon=True).start()
 last = -1

@@ -38,6 +38,7 @@ use super::packet::{self, Fragment, TcpSegment};
 use super::power::PowerStates;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
+use crate::FaultKind;
 use crate::mechanisms::ObservedCalls;
 use crate::mechanisms::links::{Link, LinkError, Probe};
 use crate::vocabulary::{Cut, Node};
@@ -346,6 +347,8 @@ impl SwitchFabric {
         match fate {
             PacketFate::Passes(times, None) => {
                 drop(state);
+                // A hold may have ended just now, and its packets must not be overtaken.
+                self.deliver_due(queue);
                 (0..times).for_each(|_| self.write(to, packet));
                 return;
             }
@@ -400,13 +403,20 @@ impl SwitchFabric {
         let is_late = |Reverse((due, _, on, _)): &DelayedPacket| *on == link && *due > soon;
         let has_late_packet = self.queue.lock().waiting.iter().any(is_late);
         if has_late_packet {
-            self.deliver_backlog(link);
+            self.deliver_backlog(link, &mut self.queue.lock());
         }
     }
 
-    /// Delivers the delayed packets of a link now, and in their order.
-    pub fn deliver_backlog(&self, link: Link) {
+    /// Ends `held-links` on a link, and delivers its held packets before any new one can pass.
+    pub fn end_holds(&self, link: Link) -> Result<(), LinkError> {
         let mut queue = self.queue.lock();
+        self.with_rules(link, |rules| rules.treat(FaultKind::HELD_LINKS, None))?;
+        self.deliver_backlog(link, &mut queue);
+        Ok(())
+    }
+
+    /// Delivers the delayed packets of a link now, and in their order.
+    fn deliver_backlog(&self, link: Link, queue: &mut DelayQueue) {
         let now = Instant::now();
 
         let mut packets = std::mem::take(&mut queue.waiting).into_vec();
@@ -418,7 +428,7 @@ impl SwitchFabric {
         queue.waiting = packets.into();
 
         let _ = self.with_rules(link, |rules| rules.netem.forget_backlog());
-        self.deliver_due(&mut queue);
+        self.deliver_due(queue);
     }
 
     /// Turns TCP segmentation offload for a node on or off, as its faults need. With offload, its

@@ -363,6 +363,10 @@ impl Network for Switch {
             });
         }
 
+        if (kind, strength) == (FaultKind::HELD_LINKS, None) {
+            return self.fabric.end_holds(link);
+        }
+
         self.fabric
             .with_rules(link, |rules| rules.treat(kind, strength))?;
         // With segmentation offload, the sender passes up to 64 KiB as one packet. Turn that off
@@ -371,11 +375,9 @@ impl Network for Switch {
 
         // At the heal, some packets may still be waiting: the *backlog*. The probe that verifies
         // the heal would wait behind them. After `delay`, they are delivered at once only if one of
-        // them would wait long. After `held-links`, they always are.
-        match (kind, strength) {
-            (FaultKind::Delay, None) => self.fabric.release_backlog(link),
-            (FaultKind::HELD_LINKS, None) => self.fabric.deliver_backlog(link),
-            _ => {}
+        // them would wait long.
+        if (kind, strength) == (FaultKind::Delay, None) {
+            self.fabric.release_backlog(link);
         }
         Ok(())
     }
