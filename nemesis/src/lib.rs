@@ -73,7 +73,9 @@ pub mod vocabulary;
 pub use mechanisms::switch;
 pub use mechanisms::{BoxFuture, container_paths, netns, user_check};
 #[cfg(unix)]
-pub use mechanisms::{clock, commands, disk, hangup, host_names, links, loopback, ports, process};
+pub use mechanisms::{
+    clock, commands, disk, hangup, host_names, links, loopback, ports, process, virtual_time,
+};
 
 #[cfg(unix)]
 pub use cluster::{

@@ -158,7 +158,8 @@ pub struct FaultReport {
 const END_FIELDS: [&str; 5] = ["after", "outcome", "effective", "healed", "evidence"];
 
 impl FaultReport {
-    pub(crate) fn new(id: u64, fault: &ScheduledFault, began_ns: u64) -> Self {
+    /// Returns the report of a fault that is about to be installed.
+    pub fn new(id: u64, fault: &ScheduledFault, began_ns: u64) -> Self {
         FaultReport {
             id,
             fault: fault.fault,
@@ -271,7 +272,8 @@ pub struct Notice {
 
 #[cfg(unix)]
 impl Notice {
-    pub(crate) fn new(report: &FaultReport, edge: Edge, time_ns: u64) -> Notice {
+    /// Returns the notice of one edge of a fault.
+    pub fn new(report: &FaultReport, edge: Edge, time_ns: u64) -> Notice {
         Notice {
             fault: report.id,
             kind: report.fault,

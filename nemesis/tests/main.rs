@@ -4,3 +4,4 @@ mod administration;
 mod fake_links;
 mod nemesis;
 mod processes;
+mod virtual_time;

@@ -116,23 +116,18 @@ impl<'a> Injection<'a> {
 
     /// Adds a clause to the human-readable evidence.
     pub fn say(&mut self, clause: impl AsRef<str>) {
-        add_clause(&mut self.report.evidence.says, clause.as_ref());
+        self.report.say(clause);
     }
 
     /// Adds a fact to the machine-readable evidence. Maps and lists are extended, not replaced,
     /// because a fault may hit nodes one after the other.
     pub fn fact(&mut self, name: &str, value: impl Into<Value>) {
-        let facts = &mut self.report.evidence.facts;
-        match (facts.get_mut(name), value.into()) {
-            (Some(Value::Map(all)), Value::Map(more)) => all.extend(more),
-            (Some(Value::List(all)), Value::List(more)) => all.extend(more),
-            (_, value) => drop(facts.insert(name.to_owned(), value)),
-        }
+        self.report.fact(name, value);
     }
 
     /// Records why something did not go as planned.
     pub fn because(&mut self, reason: impl AsRef<str>) {
-        add_clause(self.report.reason.get_or_insert_default(), reason.as_ref());
+        self.report.because(reason);
     }
 
     /// Marks the outcome as indeterminate, because the fault may be only partly in place.
@@ -293,5 +288,24 @@ pub(crate) fn call_filter(plan: &FaultPlan, call: DiskCall) -> CallFilter {
         file: plan.file.clone(),
         // Select all calls of the kind, and not only the writes that make a file longer.
         only_longer: false,
+    }
+}
+
+impl FaultReport {
+    pub(crate) fn say(&mut self, clause: impl AsRef<str>) {
+        add_clause(&mut self.evidence.says, clause.as_ref());
+    }
+
+    pub(crate) fn fact(&mut self, name: &str, value: impl Into<Value>) {
+        let facts = &mut self.evidence.facts;
+        match (facts.get_mut(name), value.into()) {
+            (Some(Value::Map(all)), Value::Map(more)) => all.extend(more),
+            (Some(Value::List(all)), Value::List(more)) => all.extend(more),
+            (_, value) => drop(facts.insert(name.to_owned(), value)),
+        }
+    }
+
+    pub(crate) fn because(&mut self, reason: impl AsRef<str>) {
+        add_clause(self.reason.get_or_insert_default(), reason.as_ref());
     }
 }

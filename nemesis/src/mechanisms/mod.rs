@@ -16,11 +16,15 @@
 //! | `disk` | intercepts file calls, and simulates power losses |
 //! | `corrupt_file` | damages a file of a node that is down |
 //! | `clock` | changes a node's time of day |
+//! | `virtual_time` | runs the harness and its nodes in virtual time |
+//! | `call_filter` | selects the system calls that `disk` and `virtual_time` intercept |
 //! | `container_paths` | paths within a container or an image |
 //! | `voidstar` | our version of the library through which Antithesis's SDKs report assertions |
 //! | `hangup` | finds out whether this process should end with its terminal |
 //! | `join`, `worker` | waits for several futures; a thread that ends when its input is closed |
 
+#[cfg(target_os = "linux")]
+mod call_filter;
 #[cfg(unix)]
 #[cfg_attr(target_os = "linux", path = "claim/abstract_sockets.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "claim/udp.rs")]
@@ -63,6 +67,8 @@ pub mod switch;
 #[cfg_attr(target_os = "linux", path = "user_check/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "user_check/unsupported.rs")]
 pub mod user_check;
+#[cfg(unix)]
+pub mod virtual_time;
 #[cfg(target_os = "linux")]
 pub mod voidstar;
 #[cfg(unix)]

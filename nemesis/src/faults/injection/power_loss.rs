@@ -26,7 +26,7 @@
 
 mod loss;
 
-use self::loss::{lose_power, report_loss};
+use self::loss::lose_power;
 use super::*;
 use crate::disk::crash::LossExtent;
 use crate::disk::{DiskRule, SYNC_TIME};
@@ -93,7 +93,7 @@ pub(super) async fn inject(
             loss.untested
                 .get_or_insert("it has written nothing to its data folder".to_owned());
         }
-        is_effective |= report_loss(it, &node_name(node), loss);
+        is_effective |= it.report.add_loss(&node_name(node), loss);
     }
     it.took_effect(is_effective);
 

@@ -55,6 +55,8 @@ use held_calls::Holds;
 pub use rule::DiskRule;
 use rule::RuleState;
 pub(crate) use seccomp::SeccompFilter;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(crate) use seccomp::traced;
 pub use tally::CallCount;
 use tally::CallTally;
 
@@ -217,15 +219,20 @@ impl FaultyDisk {
     /// Starts a thread that replies to the node's calls until all its processes have ended. Returns
     /// the filter for the node to install.
     pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
-        if let Some(mut undo_log) = self.undo_log() {
-            undo_log.note_restart();
-        }
+        self.note_restart();
 
         let (filter, server) = SeccompFilter::new(self)?;
         let disk = Arc::clone(self);
         let thread = thread::Builder::new().name("answer-calls".to_owned());
         thread.spawn(move || server.serve(&disk))?;
         Ok(filter)
+    }
+
+    /// Notes that the node is about to start.
+    pub(crate) fn note_restart(&self) {
+        if let Some(mut undo_log) = self.undo_log() {
+            undo_log.note_restart();
+        }
     }
 
     /// Treats everything that the node has written so far as synced.

@@ -11,8 +11,8 @@
 //! Calls that are not watched cost next to nothing. Syncs are always watched. Writes are frequent
 //! and include those to sockets, so they are watched only if a fault needs it.
 //!
-//! This file has the system calls for these steps. `filter` builds the filter's BPF program, and
-//! `dispatch` decides on the replies.
+//! This file has the system calls for these steps. `filter` lists the watched calls, and `dispatch`
+//! decides on the replies. In virtual time, a tracer takes the place of the listener (`traced`).
 
 mod decode;
 mod dispatch;
@@ -21,6 +21,8 @@ mod probe;
 mod recorded;
 mod syncs;
 mod system_call;
+#[cfg(target_arch = "x86_64")]
+pub(crate) mod traced;
 
 use std::io;
 use std::mem::{size_of, size_of_val, zeroed};
@@ -28,20 +30,20 @@ use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
 use nix::errno::Errno;
-use nix::libc::{self, c_int, c_void, sock_filter};
+use nix::libc::{self, c_int, c_void};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::prctl;
 
-use self::filter::{READS, SYNCS, WRITES, WatchedCall, build_filter, calls_on_names};
+use self::filter::{READS, SYNCS, WRITES, calls_on_names};
 pub(super) use self::probe::probe;
 use super::{CallReply, FaultyDisk};
+use crate::mechanisms::call_filter::{CallFilter, WatchedCall};
 use crate::vocabulary::DiskCall;
 
 /// The child's side of the interception.
 #[derive(Debug)]
 pub(crate) struct SeccompFilter {
     /// The BPF program that selects the watched calls.
-    filter: Vec<sock_filter>,
+    filter: CallFilter,
     to_harness: UnixStream,
 }
 
@@ -55,36 +57,41 @@ pub(crate) struct SeccompServer(UnixStream);
 /// The listener, on which the notices of intercepted calls arrive.
 struct NotifyFd(OwnedFd);
 
+/// Returns the calls that a disk needs to see.
+fn watched_calls(disk: &FaultyDisk) -> Vec<WatchedCall> {
+    // A recorded disk tracks every change, so that a crash can lose the unsynced ones.
+    let is_recorded = disk.recorded.is_some();
+    let mut calls = SYNCS.to_vec();
+    // `DiskCall` sorts as syncs, writes, reads. A disk that intercepts one kind intercepts the
+    // earlier kinds too.
+    if is_recorded || disk.intercepts >= DiskCall::Write {
+        calls.extend(WRITES);
+    }
+    if disk.intercepts == DiskCall::Read {
+        calls.extend(READS);
+    }
+    // A disk with a tally counts all file calls, so that faults can wait for creations, renames
+    // and deletions too.
+    if is_recorded || disk.tally.is_some() {
+        calls.extend(calls_on_names());
+    }
+    if is_recorded {
+        calls.extend(recorded::further_calls());
+    }
+    calls
+}
+
 impl SeccompFilter {
     /// Intercepts the calls that this disk needs.
     pub fn new(disk: &FaultyDisk) -> io::Result<(SeccompFilter, SeccompServer)> {
-        // A recorded disk tracks every change, so that a crash can lose the unsynced ones.
-        let is_recorded = disk.recorded.is_some();
-        let mut calls = SYNCS.to_vec();
-        // `DiskCall` sorts as syncs, writes, reads. A disk that intercepts one kind intercepts the
-        // earlier kinds too.
-        if is_recorded || disk.intercepts >= DiskCall::Write {
-            calls.extend(WRITES);
-        }
-        if disk.intercepts == DiskCall::Read {
-            calls.extend(READS);
-        }
-        // A disk with a tally counts all file calls, so that faults can wait for creations, renames
-        // and deletions too.
-        if is_recorded || disk.tally.is_some() {
-            calls.extend(calls_on_names());
-        }
-        if is_recorded {
-            calls.extend(recorded::further_calls());
-        }
-        SeccompFilter::watching(calls)
+        SeccompFilter::watching(watched_calls(disk))
     }
 
     /// Creates both sides of an interception of these calls.
     fn watching(calls: Vec<WatchedCall>) -> io::Result<(SeccompFilter, SeccompServer)> {
         let (to_harness, to_child) = UnixStream::pair()?;
         let filter = SeccompFilter {
-            filter: build_filter(calls),
+            filter: CallFilter::new(calls, libc::SECCOMP_RET_USER_NOTIF),
             to_harness,
         };
         Ok((filter, SeccompServer(to_child)))
@@ -92,13 +99,7 @@ impl SeccompFilter {
 
     /// Intercepts calls of this process and its children. Safe between fork and exec.
     pub fn install(&self) -> io::Result<()> {
-        // Without root, a filter requires `no_new_privs`. Set that only when needed, because it
-        // would break `sudo` in a container.
-        let listener = match self.create_listener() {
-            Err(Errno::EACCES) => prctl::set_no_new_privs().and_then(|()| self.create_listener()),
-            other => other,
-        };
-        self.send_listener(&listener?)
+        self.send_listener(&self.create_listener()?)
     }
 
     /// Loads the filter with the best flags that this kernel has, and returns the listener.
@@ -112,14 +113,7 @@ impl SeccompFilter {
 
     /// Hands the filter to the kernel. The flags must ask for a listener, which is returned.
     fn load(&self, flags: libc::c_ulong) -> Result<OwnedFd, Errno> {
-        let program = libc::sock_fprog {
-            len: self.filter.len() as u16,
-            filter: self.filter.as_ptr().cast_mut(),
-        };
-        let mode = libc::SECCOMP_SET_MODE_FILTER;
-        // SAFETY: the filter outlives the call, and its length is correct.
-        let listener = unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &program) };
-        let listener = Errno::result(listener)?;
+        let listener = self.filter.load(flags)?;
         // SAFETY: the descriptor is new and has no other owner.
         Ok(unsafe { OwnedFd::from_raw_fd(listener as c_int) })
     }

@@ -30,9 +30,9 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, geteuid, getppid, pipe, setpgid, write};
 
 use super::{Kind, NetnsError, ON_UBUNTU};
-use crate::mechanisms::hangup;
 use crate::mechanisms::process::FakeUser;
 use crate::mechanisms::switch::device;
+use crate::mechanisms::{hangup, virtual_time};
 
 /// The environment variable that `init` sets for the program, so that it knows that it is inside.
 const INSIDE: &str = "TRIBUNAL_INSIDE";
@@ -71,7 +71,9 @@ fn in_step<E: Into<io::Error>>(step: &str) -> impl Fn(E) -> NetnsError + '_ {
 
 /// Returns whether this process runs in its own namespaces.
 pub fn is_inside() -> bool {
-    std::env::var_os(INSIDE).is_some() && getppid() == Pid::from_raw(1)
+    // In virtual time, the supervisor stands between process 1 and the harness.
+    let has_right_parent = getppid() == Pid::from_raw(1) || virtual_time::is_inside();
+    std::env::var_os(INSIDE).is_some() && has_right_parent
 }
 
 /// Tests whether this host lets a program create namespaces. Returns the kind of network device

@@ -41,6 +41,7 @@ use nix::sys::signal::Signal;
 
 use crate::mechanisms::clock::FakeClock;
 use crate::mechanisms::disk::FaultyDisk;
+use crate::mechanisms::virtual_time::VirtualNode;
 use crate::mechanisms::{BoxFuture, Processes};
 use crate::vocabulary::{Node, node_name};
 
@@ -118,6 +119,8 @@ pub struct NodeSetup {
     pub clock: Option<Arc<FakeClock>>,
     /// The node's disk, if its syncs are intercepted.
     pub disk: Option<Arc<FaultyDisk>>,
+    /// The node's place in virtual time, whose supervisor then has its clock and its disk.
+    pub virtual_node: Option<Arc<VirtualNode>>,
 }
 
 /// The way in which a process ended.

@@ -131,12 +131,14 @@ fn spawn(
     // Start the thread that answers the node's intercepted file calls, and get the seccomp filter
     // for the child.
     let filter = setup.disk.as_ref().map(|disk| disk.serve()).transpose()?;
+    let virtual_node = setup.virtual_node.clone();
     // SAFETY: only async-signal-safe functions may run between fork and exec. These make a few
     // system calls and do not allocate.
     unsafe {
         builder.pre_exec(move || {
             sandbox.enter()?;
             filter.as_ref().map_or(Ok(()), |filter| filter.install())?;
+            virtual_node.as_ref().map_or(Ok(()), |node| node.join())?;
             let announce = |announcer: &GuardianPipe| announcer.announce(getpid().as_raw() as u32);
             match announcer.as_ref().map_or(Ok(()), announce) {
                 // The node may run unguarded, because it dies with the harness anyway.

@@ -279,9 +279,12 @@ impl Port {
     pub(super) fn read(&self, buffer: &mut [u8]) -> Option<usize> {
         let (header, packet) = buffer.split_at_mut(HEADER);
         let ethernet = &mut [0; ETHERNET_HEADER];
-        let mut parts = [header, ethernet, packet].map(IoSliceMut::new);
-        let size = (&self.data).read_vectored(&mut parts).ok()?;
-        size.checked_sub(ETHERNET_HEADER)
+        let parts = [header, ethernet, packet].map(IoSliceMut::new);
+        // This is `readv`, but the supervisor of virtual time need not stop it.
+        let (vectors, at_position) = (parts.as_ptr().cast(), -1);
+        // SAFETY: an `IoSliceMut` is an `iovec`, and there are three.
+        let size = unsafe { libc::preadv2(self.data.as_raw_fd(), vectors, 3, at_position, 0) };
+        usize::try_from(size).ok()?.checked_sub(ETHERNET_HEADER)
     }
 
     /// Writes a packet in the form that `read` returns. A full device drops the packet, as a real

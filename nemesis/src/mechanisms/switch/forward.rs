@@ -60,7 +60,7 @@ const BACKLOG_AT_HEAL_MAX: Duration = Duration::from_millis(500);
 
 /// The ports of all nodes, and the state of the links between them.
 pub(super) struct SwitchFabric {
-    ports: BTreeMap<Node, Port>,
+    pub ports: BTreeMap<Node, Port>,
     /// The delayed packets. Lock this before `state`.
     queue: Mutex<DelayQueue>,
     state: Mutex<FabricState>,
@@ -296,7 +296,7 @@ impl SwitchFabric {
         }
     }
 
-    fn find_receiver(&self, packet: &[u8]) -> Option<Node> {
+    pub fn find_receiver(&self, packet: &[u8]) -> Option<Node> {
         let address = packet::destination_address(packet)?;
         if address.is_loopback() {
             return self.find_localhost_receiver(packet);
@@ -471,7 +471,7 @@ impl SwitchFabric {
     }
 
     /// Hands a packet to a node, past all rules. A node without power gets only probes.
-    fn write(&self, to: Node, packet: &[u8]) {
+    pub fn write(&self, to: Node, packet: &[u8]) {
         if self.power.lock().is_off(to) && !is_probe(packet) {
             return;
         }

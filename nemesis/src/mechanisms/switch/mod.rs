@@ -28,6 +28,7 @@
 //! | `answers` | loses or delays responses |
 //! | `localhost` | routes ports of 127.0.0.1 to the nodes that own them |
 //! | `power` | silences a node without power |
+//! | [`streams`] | takes the place of `forward` in virtual time |
 //! | `packet` | reads and writes packets |
 //!
 //! The harness must run in its own namespaces: see [`netns`](crate::netns).
@@ -62,7 +63,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
 use crate::mechanisms::worker::Worker;
-use crate::mechanisms::{BoxFuture, ClientTraffic, Network, ObservedCalls};
+use crate::mechanisms::{BoxFuture, ClientTraffic, Network, ObservedCalls, virtual_time};
 use crate::vocabulary::{Cut, FaultKind, Node, RequestFilter, Strength};
 
 mod answers;
@@ -73,12 +74,14 @@ mod localhost;
 mod packet;
 mod power;
 mod rules;
+pub mod streams;
 
 use device::{Kind, Port};
 use forward::SwitchFabric;
+use streams::StreamNetwork;
 
 /// The node number of the harness, whose port all clients share.
-const HARNESS: Node = 254;
+pub const HARNESS: Node = 254;
 
 /// The UDP port for *probes*, the datagrams with which the harness tests whether a link is cut.
 /// Nothing else uses it in these namespaces.
@@ -88,8 +91,8 @@ const PROBE_PORT: u16 = 9;
 pub struct Switch {
     /// The ports and the rules of all links, which the forwarding thread shares.
     fabric: Arc<SwitchFabric>,
-    /// The forwarding thread, which stops when this is dropped.
-    _forwarder: Worker<UnixStream>,
+    /// The forwarding thread, which stops when this is dropped. Virtual time has none.
+    _forwarder: Option<Worker<UnixStream>>,
     /// The number of probes so far, which gives each probe a number of its own.
     probes_sent: AtomicU64,
     /// The number of this network, which selects its range of addresses.
@@ -173,10 +176,16 @@ impl Switch {
         })?;
 
         let fabric = Arc::new(SwitchFabric::new(ports));
-        let (stop, stopped) = UnixStream::pair()?;
-        let shared = Arc::clone(&fabric);
+        let mut forwarder = None;
+        if !virtual_time::is_inside() {
+            let (stop, stopped) = UnixStream::pair()?;
+            let shared = Arc::clone(&fabric);
+            forwarder = Some(Worker::start("switch", stop, move || {
+                shared.forward(&stopped)
+            })?);
+        }
         Ok(Switch {
-            _forwarder: Worker::start("switch", stop, move || shared.forward(&stopped))?,
+            _forwarder: forwarder,
             fabric,
             probes_sent: AtomicU64::new(0),
             network,
@@ -192,6 +201,15 @@ impl Switch {
     #[doc(hidden)] // former name
     pub fn lay_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
         Switch::set_up_numbered(network, nodes)
+    }
+
+    /// Returns the network that carries all packets in virtual time, where nothing else does.
+    pub fn streams(&self) -> io::Result<StreamNetwork> {
+        streams::tune_namespace()?;
+        for netns in self.netns.values() {
+            device::within(&netns.namespace, streams::tune_namespace)?;
+        }
+        Ok(StreamNetwork::new(Arc::clone(&self.fabric)))
     }
 
     /// Returns the address of a node.

@@ -14,7 +14,7 @@
 //!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::Range;
 
 use super::device::HEADER;
@@ -45,7 +45,14 @@ const SEQUENCE_NUMBER: usize = 4;
 const ACK_NUMBER: usize = 8;
 const DATA_OFFSET: usize = 12;
 const FLAGS: usize = 13;
+const WINDOW: usize = 14;
 const TCP_CHECKSUM: usize = 16;
+
+/// The length of a TCP header without options.
+const TCP_HEADER_MIN: usize = 20;
+
+/// The most data in a segment on Ethernet.
+pub const SEGMENT_MAX: usize = 1460;
 
 /// The length of a UDP header.
 const UDP_HEADER: usize = 8;
@@ -56,10 +63,11 @@ const TCP: u8 = 6;
 const UDP: u8 = 17;
 
 // The bits of the field `FLAGS`.
-const FIN: u8 = 1;
-const SYN: u8 = 2;
-const RST: u8 = 4;
-const ACK: u8 = 16;
+pub const FIN: u8 = 1;
+pub const SYN: u8 = 2;
+pub const RST: u8 = 4;
+pub const PSH: u8 = 8;
+pub const ACK: u8 = 16;
 
 /// Set in the first byte of a `virtio_net_hdr`: the sender leaves the checksum to the device, and
 /// the receiver trusts the packet.
@@ -221,6 +229,60 @@ impl Fragment<'_> {
     }
 }
 
+/// The fields of a segment that the ends of a connection need.
+#[derive(Clone, Copy, Debug)]
+pub struct TcpHeader {
+    pub source: SocketAddrV4,
+    pub destination: SocketAddrV4,
+    pub sequence_number: u32,
+    pub acknowledged: u32,
+    pub flags: u8,
+    pub window: u16,
+}
+
+impl TcpHeader {
+    pub fn has(&self, flag: u8) -> bool {
+        self.flags & flag != 0
+    }
+
+    /// Builds a packet. The only option is the size of segments, in a handshake.
+    pub fn to_packet(self, data: &[u8]) -> Vec<u8> {
+        let [high, low] = (SEGMENT_MAX as u16).to_be_bytes();
+        let options: &[u8] = if self.has(SYN) {
+            &[2, 4, high, low]
+        } else {
+            &[]
+        };
+        let tcp_length = TCP_HEADER_MIN + options.len();
+        let length = (IP_HEADER_MIN + tcp_length + data.len()) as u16;
+
+        // An IPv4 header of five words, with a TTL of 64.
+        let mut packet = Vec::with_capacity(HEADER + usize::from(length));
+        packet.extend_from_slice(&[0; HEADER]);
+        packet.extend_from_slice(&[0x45, 0]);
+        packet.extend_from_slice(&length.to_be_bytes());
+        packet.extend_from_slice(&[0, 0, 0, 0, 64, TCP, 0, 0]);
+        packet.extend_from_slice(&self.source.ip().octets());
+        packet.extend_from_slice(&self.destination.ip().octets());
+
+        packet.extend_from_slice(&self.source.port().to_be_bytes());
+        packet.extend_from_slice(&self.destination.port().to_be_bytes());
+        packet.extend_from_slice(&self.sequence_number.to_be_bytes());
+        packet.extend_from_slice(&self.acknowledged.to_be_bytes());
+        packet.extend_from_slice(&[(tcp_length as u8 / 4) << 4, self.flags]);
+        packet.extend_from_slice(&self.window.to_be_bytes());
+        // The checksum and the urgent pointer.
+        packet.extend_from_slice(&[0; 4]);
+        packet.extend_from_slice(options);
+        packet.extend_from_slice(data);
+
+        let start = IP + IP_HEADER_MIN;
+        let payload = start + tcp_length;
+        TcpSegment { start, payload }.fill_checksums(&mut packet);
+        packet
+    }
+}
+
 /// The offsets of the TCP header and of the payload within a packet.
 #[derive(Clone, Copy)]
 pub struct TcpSegment {
@@ -239,6 +301,21 @@ impl TcpSegment {
     pub fn connection(self, packet: &[u8]) -> PortPair {
         let ports = &packet[self.start..self.start + 4];
         [ports[0], ports[1], ports[2], ports[3]]
+    }
+
+    pub fn header(self, packet: &[u8]) -> TcpHeader {
+        let address = |ip: usize, port: usize| {
+            let ip = Ipv4Addr::new(packet[ip], packet[ip + 1], packet[ip + 2], packet[ip + 3]);
+            SocketAddrV4::new(ip, field(packet, self.start + port))
+        };
+        TcpHeader {
+            source: address(SOURCE, 0),
+            destination: address(DESTINATION, DESTINATION_PORT),
+            sequence_number: self.sequence_number(packet),
+            acknowledged: self.number(packet, ACK_NUMBER),
+            flags: self.flags(packet),
+            window: field(packet, self.start + WINDOW),
+        }
     }
 
     fn flags(self, packet: &[u8]) -> u8 {
@@ -373,24 +450,16 @@ impl TcpSegment {
             }
             _ => (self.number(packet, ACK_NUMBER), 0, RST),
         };
-        let (from, to) = (
-            &packet[SOURCE..SOURCE + 4],
-            &packet[DESTINATION..DESTINATION + 4],
-        );
-        let mut reset = vec![0; HEADER];
-        // An IPv4 header for 40 bytes in all, with a TTL of 64.
-        reset.extend([0x45, 0, 0, 40, 0, 0, 0, 0, 64, TCP, 0, 0]);
-        reset.extend(to);
-        reset.extend(from);
-        let ports = self.connection(packet);
-        reset.extend([ports[2], ports[3], ports[0], ports[1]]);
-        reset.extend(number.to_be_bytes());
-        reset.extend(acknowledged.to_be_bytes());
-        // A TCP header of five words, with no window, and no checksum yet.
-        reset.extend([0x50, reset_flags, 0, 0, 0, 0, 0, 0]);
-        let (start, payload) = (IP + 20, IP + 40);
-        TcpSegment { start, payload }.fill_checksums(&mut reset);
-        Some(reset)
+        let received = self.header(packet);
+        let reset = TcpHeader {
+            source: received.destination,
+            destination: received.source,
+            sequence_number: number,
+            acknowledged,
+            flags: reset_flags,
+            window: 0,
+        };
+        Some(reset.to_packet(&[]))
     }
 
     /// Returns a reset to deliver in place of this packet. It goes to the packet's receiver,

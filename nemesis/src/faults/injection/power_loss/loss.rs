@@ -11,7 +11,7 @@ use super::is_down;
 use crate::disk::FaultyDisk;
 use crate::disk::crash::{DiskLoss, LossExtent};
 use crate::inject::Injection;
-use crate::report::{SPOILT_DISK, UNTESTED_DISKS};
+use crate::report::{FaultReport, SPOILT_DISK, UNTESTED_DISKS};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::{Node, node_name};
 
@@ -43,50 +43,52 @@ pub(super) async fn lose_power(
     })
 }
 
-/// Reports the loss of one node, and returns whether its disk was tested. A node that had synced
-/// everything has passed that test.
-pub(super) fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
-    let mut lost = Vec::new();
-    for data in &loss.data {
-        lost.push(format!(
-            "{} lost {} of {} bytes",
-            data.file.display(),
-            data.bytes,
-            data.of
-        ));
-    }
-    lost.extend(
-        loss.gone
-            .iter()
-            .map(|file| format!("{} is gone", file.display())),
-    );
-    lost.extend(
-        loss.back
-            .iter()
-            .map(|file| format!("the earlier {} is back", file.display())),
-    );
+impl FaultReport {
+    /// Reports the loss of one node, and returns whether its disk was tested. A node that had synced
+    /// everything has passed that test.
+    pub fn add_loss(&mut self, name: &str, loss: DiskLoss) -> bool {
+        let mut lost = Vec::new();
+        for data in &loss.data {
+            lost.push(format!(
+                "{} lost {} of {} bytes",
+                data.file.display(),
+                data.bytes,
+                data.of
+            ));
+        }
+        lost.extend(
+            loss.gone
+                .iter()
+                .map(|file| format!("{} is gone", file.display())),
+        );
+        lost.extend(
+            loss.back
+                .iter()
+                .map(|file| format!("the earlier {} is back", file.display())),
+        );
 
-    let (shown, others) = lost.split_at(lost.len().min(SHOWN_MAX));
-    match (shown.len(), others.len()) {
-        (0, _) if loss.untested.is_some() => {}
-        (0, _) => it.say(format!("{name}: no unsynced write was seen")),
-        (_, 0) => it.say(format!("{name}: {}", shown.join(", "))),
-        (_, more) => it.say(format!("{name}: {}, and {more} more", shown.join(", "))),
-    }
-    let all = lost.iter().map(|text| Value::from(&**text)).collect();
-    it.fact(&format!("{name}_lost"), Value::List(all));
+        let (shown, others) = lost.split_at(lost.len().min(SHOWN_MAX));
+        match (shown.len(), others.len()) {
+            (0, _) if loss.untested.is_some() => {}
+            (0, _) => self.say(format!("{name}: no unsynced write was seen")),
+            (_, 0) => self.say(format!("{name}: {}", shown.join(", "))),
+            (_, more) => self.say(format!("{name}: {}, and {more} more", shown.join(", "))),
+        }
+        let all = lost.iter().map(|text| Value::from(&**text)).collect();
+        self.fact(&format!("{name}_lost"), Value::List(all));
 
-    let Some(why) = loss.untested else {
-        return true;
-    };
-    let how_far = if lost.is_empty() {
-        "not"
-    } else {
-        "only partly"
-    };
-    let why = format!("the disk of {name} was {how_far} tested: {why}");
-    it.because(&why);
-    it.fact(UNTESTED_DISKS, Value::List(vec![Value::Text(why)]));
-    // A partial test counts if something was lost.
-    !lost.is_empty()
+        let Some(why) = loss.untested else {
+            return true;
+        };
+        let how_far = if lost.is_empty() {
+            "not"
+        } else {
+            "only partly"
+        };
+        let why = format!("the disk of {name} was {how_far} tested: {why}");
+        self.because(&why);
+        self.fact(UNTESTED_DISKS, Value::List(vec![Value::Text(why)]));
+        // A partial test counts if something was lost.
+        !lost.is_empty()
+    }
 }

@@ -39,6 +39,7 @@ pub use machine::PrivateMachine;
 pub(crate) use machine::{enter_with_boot_id, generate_boot_id};
 pub use plan::{CrashPlan, CrashState};
 pub use recorder::CallRecorder;
-pub(crate) use recording::{DiskLoss, LossExtent, REFUSED};
+pub use recording::DiskLoss;
+pub(crate) use recording::{LossExtent, REFUSED};
 pub use recording::{LostData, RecordedCall, Recording};
 pub use summary::UnsyncedFile;

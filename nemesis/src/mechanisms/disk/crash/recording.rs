@@ -53,8 +53,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+pub use self::power_failure::DiskLoss;
+pub(crate) use self::power_failure::LossExtent;
 pub use self::power_failure::LostData;
-pub(crate) use self::power_failure::{DiskLoss, LossExtent};
 use self::undo_log::UndoLog;
 use self::watched::WatchedFile;
 use super::image::{Change, DiskImage, InodeId};

@@ -43,12 +43,12 @@ use nix::libc::*;
 use parking_lot::MutexGuard;
 
 use self::writes::GrowingFile;
-use super::filter::{Uses, WatchedCall};
 use super::syncs::SyncScope;
 use super::system_call::{ON_NAMES, PathArgument, SystemCall, proc_field};
 use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::crash::{CallRecorder, InodeId, Recording, is_whiteout_at};
 use crate::disk::{CallReply, SYNC_TIME};
+use crate::mechanisms::call_filter::{Uses, WatchedCall};
 
 /// The reply to a call that the harness has performed, or to a sync that need not really happen.
 const DONE: CallReply = CallReply::Return(0);
@@ -130,6 +130,13 @@ impl NodeCall<'_> {
         }
         // An undo log frees the changes that have become durable, if that is due.
         self.recording.limit_memory();
+    }
+
+    /// Like `end`, for a caller that runs only after this has returned.
+    #[cfg(target_arch = "x86_64")]
+    pub fn end_before_caller(mut self) {
+        self.growing = None;
+        self.end();
     }
 
     /// Returns the path as the report shows it.

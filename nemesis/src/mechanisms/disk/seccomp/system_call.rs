@@ -94,13 +94,15 @@ impl PathArgument {
 
 impl SystemCall {
     pub fn of(notice: &libc::seccomp_notif) -> SystemCall {
-        let mut number = c_long::from(notice.data.nr);
-        let mut arguments = notice.data.args;
+        SystemCall::new(notice.pid, notice.data.nr.into(), notice.data.args)
+    }
+
+    pub fn new(thread: u32, mut number: c_long, mut arguments: Arguments) -> SystemCall {
         if let Some((_, to_modern)) = LEGACY.iter().find(|(legacy, _)| *legacy == number) {
             (number, arguments) = to_modern(arguments);
         }
         SystemCall {
-            thread: notice.pid,
+            thread,
             number,
             arguments,
         }

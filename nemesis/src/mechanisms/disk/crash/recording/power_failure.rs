@@ -23,8 +23,7 @@ mod tests;
 
 use std::io;
 
-pub(crate) use self::loss::DiskLoss;
-pub use self::loss::LostData;
+pub use self::loss::{DiskLoss, LostData};
 use super::Recording;
 use super::undo_log::{ONLY_NODE, READ_MAX, TornWrite};
 use crate::disk::calls::PAGE;

@@ -5,12 +5,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
 use crate::disk::calls::PAGE;
 use crate::disk::crash::Recording;
 use crate::disk::crash::image::{DiskImage, InodeId};
 
 /// The data that a file lost.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostData {
     /// The name of the file in the node's data folder.
     pub file: PathBuf,
@@ -21,8 +23,9 @@ pub struct LostData {
 }
 
 /// The effect of a power failure on one data folder.
-#[derive(Debug, Default)]
-pub(crate) struct DiskLoss {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct DiskLoss {
+    /// The files that have lost data.
     pub data: Vec<LostData>,
     /// The names that are gone.
     pub gone: Vec<PathBuf>,

@@ -1,0 +1,290 @@
+//! Gives a traced process a clock that its tracer controls.
+//!
+//! Programs read the time through the vDSO, a library that the kernel maps into every process, and
+//! so make no system call (`man 7 vdso`). That includes Go and static programs. At each exec, the
+//! tracer maps two pages into the process, and makes the vDSO's functions jump to the first:
+//!
+//! ```text
+//!   vDSO ── jumps to ──> code │ words <── writes ── tracer
+//! ```
+
+use std::arch::global_asm;
+use std::ffi::CStr;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::ptr::NonNull;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use nix::libc::{self, c_int, c_void};
+
+use super::tracee::Tracee;
+
+pub const SECOND: i64 = 1_000_000_000;
+
+const PAGE_SIZE: usize = 4096;
+
+/// The clocks that show the time of day, as bits by their ids.
+pub const WALL_CLOCKS: i64 = 1 << libc::CLOCK_REALTIME
+    | 1 << libc::CLOCK_REALTIME_COARSE
+    | 1 << libc::CLOCK_REALTIME_ALARM
+    | 1 << libc::CLOCK_TAI;
+
+/// The clocks that count from the host's start. All remaining clocks measure processor time.
+pub const STEADY_CLOCKS: i64 = 1 << libc::CLOCK_MONOTONIC
+    | 1 << libc::CLOCK_MONOTONIC_RAW
+    | 1 << libc::CLOCK_MONOTONIC_COARSE
+    | 1 << libc::CLOCK_BOOTTIME
+    | 1 << libc::CLOCK_BOOTTIME_ALARM;
+
+/// Returns whether the clock with this id is among `clocks`.
+pub fn is_among(clock: c_int, clocks: i64) -> bool {
+    (0..i64::BITS as c_int).contains(&clock) && clocks >> clock & 1 == 1
+}
+
+/// The second page. All times are in nanoseconds.
+#[repr(C)]
+pub struct Words {
+    /// The virtual time.
+    pub now: AtomicI64,
+    /// The time by which each read advances `now`, so that a loop on the clock ends.
+    pub read_time: AtomicI64,
+    /// The difference between the `WALL_CLOCKS` and the time on which they are based.
+    pub wall_offset: AtomicI64,
+    /// The clocks that are based on `now`. All others are based on the kernel's.
+    pub virtual_clocks: AtomicI64,
+    /// The number of reads of the `WALL_CLOCKS`.
+    pub wall_reads: AtomicI64,
+}
+
+// The code is copied, so it refers to nothing outside itself. It uses only registers that a caller
+// must save, and almost no stack, because Go calls it on a small one.
+global_asm!(
+    ".pushsection .rodata",
+    ".globl tribunal_clock_code, tribunal_clock_code_end",
+    ".hidden tribunal_clock_code, tribunal_clock_code_end",
+    ".balign 16",
+    "tribunal_clock_code:",
+    // A table of jumps, in the order of `FUNCTIONS`.
+    "2: jmp 20f",
+    ".balign 8",
+    "jmp 30f",
+    ".balign 8",
+    "jmp 40f",
+    ".balign 8",
+    // `getrandom` fails, so that the C library makes the system call.
+    "mov rax, -{ENOSYS}",
+    "ret",
+    // `clock_gettime(edi, rsi)`.
+    "20: lea r8, [rip + 2b + {PAGE_SIZE}]",
+    "cmp edi, 63",
+    "ja 23f",
+    "mov edi, edi",
+    "mov rax, [r8 + 24]",
+    "bt rax, rdi",
+    "jc 21f",
+    "mov eax, {WALL_CLOCKS}",
+    "bt rax, rdi",
+    "jnc 23f",
+    // A real time of day, which may be shifted.
+    "mov eax, {CLOCK_GETTIME}",
+    "syscall",
+    "test rax, rax",
+    "jnz 24f",
+    "imul rax, [rsi], {SECOND}",
+    "add rax, [rsi + 8]",
+    "jmp 25f",
+    // A virtual time.
+    "21: mov rax, [r8 + 8]",
+    "lock xadd [r8], rax",
+    "mov ecx, {WALL_CLOCKS}",
+    "bt rcx, rdi",
+    "jnc 22f",
+    "25: add rax, [r8 + 16]",
+    "lock inc qword ptr [r8 + 32]",
+    "22: xor edx, edx",
+    "mov ecx, {SECOND}",
+    "div rcx",
+    "mov [rsi], rax",
+    "mov [rsi + 8], rdx",
+    "xor eax, eax",
+    "ret",
+    // Any other clock is left to the kernel.
+    "23: mov eax, {CLOCK_GETTIME}",
+    "syscall",
+    "24: ret",
+    // `gettimeofday(rdi, rsi)`.
+    "30: test rsi, rsi",
+    "jz 31f",
+    "mov qword ptr [rsi], 0",
+    "31: call 50f",
+    "test r9, r9",
+    "jz 32f",
+    "mov [r9], rax",
+    "mov rax, rcx",
+    "xor edx, edx",
+    "mov ecx, 1000",
+    "div rcx",
+    "mov [r9 + 8], rax",
+    "32: xor eax, eax",
+    "ret",
+    // `time(rdi)`.
+    "40: call 50f",
+    "test r9, r9",
+    "jz 41f",
+    "mov [r9], rax",
+    "41: ret",
+    // Returns the time of day: seconds in `rax`, and nanoseconds in `rcx`. Moves `rdi` to `r9`.
+    "50: mov r9, rdi",
+    "sub rsp, 16",
+    "xor edi, edi",
+    "mov rsi, rsp",
+    "call 20b",
+    "pop rax",
+    "pop rcx",
+    "ret",
+    "tribunal_clock_code_end:",
+    ".popsection",
+    PAGE_SIZE = const PAGE_SIZE,
+    SECOND = const SECOND,
+    WALL_CLOCKS = const WALL_CLOCKS,
+    ENOSYS = const libc::ENOSYS,
+    CLOCK_GETTIME = const libc::SYS_clock_gettime,
+);
+
+unsafe extern "C" {
+    static tribunal_clock_code: u8;
+    static tribunal_clock_code_end: u8;
+}
+
+/// The functions that the code replaces. It has a jump for each, every eight bytes.
+const FUNCTIONS: [&CStr; 4] = [
+    c"__vdso_clock_gettime",
+    c"__vdso_gettimeofday",
+    c"__vdso_time",
+    c"__vdso_getrandom",
+];
+
+/// The offsets of the `FUNCTIONS` in the vDSO, which is the same in all processes. Only newer
+/// kernels have the last.
+static OFFSETS: LazyLock<[Option<u64>; 4]> = LazyLock::new(|| {
+    // SAFETY: the names end with a zero, and the library is already loaded.
+    unsafe {
+        let flags = libc::RTLD_LAZY | libc::RTLD_NOLOAD;
+        let vdso = libc::dlopen(c"linux-vdso.so.1".as_ptr(), flags);
+        let base = libc::getauxval(libc::AT_SYSINFO_EHDR);
+        FUNCTIONS.map(|name| {
+            let function = NonNull::new(libc::dlsym(NonNull::new(vdso)?.as_ptr(), name.as_ptr()))?;
+            Some(function.as_ptr() as u64 - base)
+        })
+    }
+});
+
+/// Returns whether this host's vDSO can be redirected.
+pub fn is_possible() -> bool {
+    OFFSETS[0].is_some()
+}
+
+/// The tracer's view of the pages of a process. A forked process shares its parent's.
+pub struct ClockPage(NonNull<c_void>);
+
+impl ClockPage {
+    /// Installs the clock in a process that has stopped at its exec. Returns `None` if that fails,
+    /// as it does for a program of 32 bits.
+    pub fn install(process: Tracee) -> Option<ClockPage> {
+        // The code segment of programs of 64 bits (`__USER_CS`).
+        const LONG_MODE: u64 = 0x33;
+        process.run_to_call_edge()?;
+        let registers = process.call().filter(|call| call.0.cs == LONG_MODE)?;
+        let vdso = auxiliary_value(process, libc::AT_SYSINFO_EHDR)?;
+
+        // The first function is about to be replaced, so it has room for the calls.
+        let scratch = vdso + OFFSETS[0]?;
+        let call = |number, arguments: &[u64]| {
+            let result = process.inject(registers, scratch, number, arguments)?;
+            u64::try_from(result).ok()
+        };
+        // The name is empty: the stack has only zeros below its top.
+        let name = registers.0.rsp - 8;
+        let file = call(libc::SYS_memfd_create, &[name, 0])?;
+        let page = ClockPage::create(process.copy_descriptor(file as c_int).ok()?.into())?;
+
+        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let size = 2 * PAGE_SIZE as u64;
+        let mapping = [0, size, protection, libc::MAP_SHARED as u64, file, 0];
+        let code = call(libc::SYS_mmap, &mapping)?;
+        call(libc::SYS_close, &[file])?;
+        process.set_call(registers);
+
+        for (target, offset) in (code..).step_by(8).zip(*OFFSETS) {
+            if let Some(offset) = offset {
+                redirect(process, vdso + offset, target)?;
+            }
+        }
+        Some(page)
+    }
+
+    /// Writes the code to an empty file, and maps the page after it.
+    fn create(file: File) -> Option<ClockPage> {
+        // SAFETY: both labels are in the same read-only section.
+        let code = unsafe {
+            let start = &raw const tribunal_clock_code;
+            let size = (&raw const tribunal_clock_code_end).offset_from_unsigned(start);
+            std::slice::from_raw_parts(start, size)
+        };
+        file.set_len(2 * PAGE_SIZE as u64).ok()?;
+        file.write_all_at(code, 0).ok()?;
+
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
+        // SAFETY: the kernel chooses the address, and the file has this page.
+        let address = unsafe {
+            let (anywhere, offset) = (std::ptr::null_mut(), PAGE_SIZE as i64);
+            libc::mmap(
+                anywhere,
+                PAGE_SIZE,
+                protection,
+                libc::MAP_SHARED,
+                descriptor,
+                offset,
+            )
+        };
+        if address == libc::MAP_FAILED {
+            return None;
+        }
+        NonNull::new(address).map(ClockPage)
+    }
+
+    pub fn words(&self) -> &Words {
+        // SAFETY: the page is mapped until this is dropped, and any bytes are valid words.
+        unsafe { self.0.cast().as_ref() }
+    }
+
+    pub fn now(&self) -> i64 {
+        self.words().now.load(Relaxed)
+    }
+}
+
+impl Drop for ClockPage {
+    fn drop(&mut self) {
+        // SAFETY: `create` has mapped this page, and no reference to it is left.
+        unsafe { libc::munmap(self.0.as_ptr(), PAGE_SIZE) };
+    }
+}
+
+/// Overwrites the start of a function with a jump. Functions are at least 16 bytes apart.
+fn redirect(process: Tracee, function: u64, target: u64) -> Option<()> {
+    // `mov rax, target` and `jmp rax`.
+    let code = [&[0x48, 0xb8][..], &target.to_le_bytes(), &[0xff, 0xe0]].concat();
+    process.patch(function, &code[..8])?;
+    process.patch(function + 8, &code[8..])
+}
+
+/// Returns a value that the kernel has passed to a program at its start (`man 3 getauxval`).
+pub fn auxiliary_value(process: Tracee, kind: u64) -> Option<u64> {
+    let vector = fs::read(format!("/proc/{}/auxv", process.0)).ok()?;
+    let (words, _) = vector.as_chunks();
+    let (pairs, _) = words.as_chunks::<2>();
+    let [_, value] = pairs.iter().find(|[key, _]| *key == kind.to_ne_bytes())?;
+    Some(u64::from_ne_bytes(*value))
+}

@@ -1,0 +1,114 @@
+//! Shows the calls of a node on its files to the model of its disk, and stalls one of them on
+//! request. The model is that of `run` ([`FaultyDisk`]). It lives in the supervisor, which has
+//! stopped the call anyway.
+
+use std::io;
+use std::path::PathBuf;
+
+use super::state::{Resume, State, Supervisor};
+use super::turn::{CONTINUE, Step};
+use super::waits::{Condition, Wait};
+use crate::disk::crash::{DiskLoss, LossExtent};
+use crate::disk::traced::{Change, TracedCall};
+use crate::disk::{CallReply, FaultyDisk};
+use crate::rng::{FaultRng, stream};
+use crate::virtual_time::Stall;
+use crate::virtual_time::tracee::{Call, Stop, Tracee};
+use crate::vocabulary::{DiskCall, Node};
+
+pub struct NodeDisk {
+    model: FaultyDisk,
+    /// The stall that the node has not reached yet.
+    stall: Option<Stall>,
+    /// Chooses the changes that a power failure loses.
+    rng: FaultRng,
+}
+
+impl NodeDisk {
+    pub fn new(data: PathBuf, seed: u64, node: Node) -> NodeDisk {
+        NodeDisk {
+            model: FaultyDisk::new(data, DiskCall::Write),
+            stall: None,
+            rng: FaultRng(stream(seed, &format!("disk {node}"))),
+        }
+    }
+
+    pub fn note_restart(&mut self) {
+        self.stall = None;
+        self.model.note_restart();
+    }
+
+    pub fn lose_power(&mut self) -> io::Result<DiskLoss> {
+        // Losing everything shows a missing sync most surely, and losing a part shows the rest.
+        let extent = self.rng.one_of(&[LossExtent::All, LossExtent::Drawn]);
+        self.model.lose_power(extent, &mut self.rng)
+    }
+
+    /// Counts a call towards the stall, and returns whether it is the one to hang.
+    fn reaches_stall(&mut self, call: TracedCall) -> bool {
+        let Some(stall) = &mut self.stall else {
+            return false;
+        };
+        match call.change_within(&self.model) {
+            Some(Change::Name) => stall.awaits_name_change = false,
+            Some(Change::Content) if !stall.awaits_name_change => {}
+            _ => return false,
+        }
+
+        match stall.passing_calls.checked_sub(1) {
+            Some(calls) => stall.passing_calls = calls,
+            None => self.stall = None,
+        }
+        self.stall.is_none()
+    }
+}
+
+fn traced(id: Tracee, call: Call) -> TracedCall {
+    TracedCall::new(id.0, call.number(), call.arguments())
+}
+
+impl Supervisor {
+    /// Handles a call that the filter of a node's disk has stopped.
+    pub fn handle_disk_call(&mut self, id: Tracee, call: Call) -> Step {
+        let Some(disk) = &mut self.group_of(id).disk else {
+            return CONTINUE;
+        };
+        if disk.reaches_stall(traced(id, call)) {
+            self.has_new_stall = true;
+            return Step::Leave(State::Parked(Wait::endless(call, Condition::Release)));
+        }
+
+        match traced(id, call).record(&disk.model) {
+            CallReply::Return(result) => id.skip(call, result),
+            CallReply::Fail(error) => id.skip(call, -i64::from(error)),
+            _ => {}
+        }
+        CONTINUE
+    }
+
+    /// Replaces the stall of a node, and lets a call that hangs in the former one continue.
+    pub fn set_stall(&mut self, node: Node, stall: Option<Stall>) {
+        if let Some(disk) = &mut self.group(node).disk {
+            disk.stall = stall;
+        }
+        if let Some((id, _)) = self.find_stalled(node) {
+            self.thread(id).state = State::Ready(Resume::AfterStop(Stop::Call, None));
+        }
+    }
+
+    pub fn tear_stalled_write(&mut self, node: Node) {
+        if let Some((id, call)) = self.find_stalled(node)
+            && let Some(disk) = &self.group(node).disk
+        {
+            traced(id, call).record_as_torn(&disk.model);
+        }
+    }
+
+    fn find_stalled(&self, node: Node) -> Option<(Tracee, Call)> {
+        let mut threads = self.threads.iter().filter(|thread| thread.group == node);
+        threads.find_map(|thread| {
+            let wait = thread.parked()?;
+            matches!(wait.condition, Condition::Release).then_some((thread.id, wait.call))
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! Every way to read a clock, and the facilities that have no virtual form.
+
+use std::mem::zeroed;
+use std::thread::sleep;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use nix::libc::{self, *};
+
+use super::{HOUR, REFUSED, TIME_OF_DAY, call, error, in_virtual_time, output_in_virtual_time};
+
+/// Checks that a clock, which counts seconds, advances by an hour during a sleep of an hour.
+#[track_caller]
+fn assert_virtual(read: impl Fn() -> i64) {
+    let before = read();
+    sleep(HOUR);
+    assert_eq!(read() - before, 3600);
+}
+
+#[test]
+fn every_clock_is_virtual() {
+    in_virtual_time(|| {
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        assert_eq!(since_1970.as_secs(), TIME_OF_DAY.as_secs());
+
+        for clock in [
+            CLOCK_REALTIME,
+            CLOCK_REALTIME_COARSE,
+            CLOCK_REALTIME_ALARM,
+            CLOCK_TAI,
+            CLOCK_MONOTONIC,
+            CLOCK_MONOTONIC_COARSE,
+            CLOCK_MONOTONIC_RAW,
+            CLOCK_BOOTTIME,
+            CLOCK_BOOTTIME_ALARM,
+        ] {
+            // The C library uses the vDSO, and `call!` makes the system call.
+            assert_virtual(|| {
+                let (mut fast, mut slow): (timespec, timespec) = unsafe { zeroed() };
+                assert_eq!(unsafe { clock_gettime(clock, &mut fast) }, 0);
+                assert_eq!(call!(SYS_clock_gettime, clock, &raw mut slow), 0);
+                assert!(fast.tv_sec == slow.tv_sec && fast.tv_nsec < slow.tv_nsec);
+                fast.tv_sec
+            });
+        }
+
+        assert_virtual(|| {
+            let (mut fast, mut slow): (timeval, timeval) = unsafe { zeroed() };
+            assert_eq!(unsafe { gettimeofday(&mut fast, std::ptr::null_mut()) }, 0);
+            assert_eq!(call!(SYS_gettimeofday, &raw mut slow, 0), 0);
+            assert!(fast.tv_sec == slow.tv_sec && slow.tv_usec - fast.tv_usec < 100);
+            assert_eq!(unsafe { time(std::ptr::null_mut()) }, fast.tv_sec);
+            assert_eq!(call!(SYS_time, 0), fast.tv_sec);
+            fast.tv_sec
+        });
+        assert_virtual(|| call!(SYS_times, 0) / 100);
+        assert_virtual(|| {
+            let mut about: libc::sysinfo = unsafe { zeroed() };
+            call!(SYS_sysinfo, &raw mut about);
+            about.uptime
+        });
+        assert_virtual(|| {
+            let mut about: timex = unsafe { zeroed() };
+            call!(SYS_adjtimex, &raw mut about);
+            about.time.tv_sec
+        });
+    });
+}
+
+#[test]
+fn the_time_stamp_counter_is_virtual() {
+    in_virtual_time(|| {
+        use std::arch::x86_64::{__rdtscp, _rdtsc};
+        let first = unsafe { _rdtsc() };
+        sleep(HOUR);
+        let second = unsafe { __rdtscp(&mut 0) };
+        let gigahertz = (second - first) as f64 / HOUR.as_nanos() as f64;
+        assert!((0.5..10.0).contains(&gigahertz), "{gigahertz}");
+    });
+}
+
+#[test]
+fn asynchronous_io_is_missing() {
+    in_virtual_time(|| {
+        let mut parameters = [0_u8; 120];
+        assert_eq!(
+            call!(SYS_io_uring_setup, 1, &raw mut parameters),
+            error(ENOSYS)
+        );
+        assert_eq!(call!(SYS_io_setup, 1, &raw mut parameters), error(ENOSYS));
+    });
+}
+
+#[test]
+fn a_wait_without_a_virtual_form_is_refused_by_name() {
+    let output = output_in_virtual_time(1, || {
+        let hour = [3600_i64, 0];
+        call!(
+            SYS_clock_nanosleep,
+            CLOCK_PROCESS_CPUTIME_ID,
+            0,
+            &raw const hour,
+            0
+        );
+    });
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(REFUSED), "{errors}");
+    assert!(errors.contains("uses a sleep on a clock of processor time"));
+}
