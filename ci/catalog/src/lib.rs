@@ -80,15 +80,20 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
     if let Some(entry) = find_entry(name) {
         return Ok(entry.model);
     }
-    let is_file = Manifest::is_file(name) || is_manifest(Path::new(name));
-    Err(usage(match is_file || names().contains(&name) {
+    Err(usage(match has_only_processes(name) {
         true => format!(
-            "{name} is a third-party system without a model of its protocol, and can only be run: {} run {}",
+            "{name} is a third-party system without a model of its protocol; test its processes: {0} simulate {1}, or {0} run {1}",
             program::name(),
             shell_word(name)
         ),
         false => unknown_system(name),
     }))
+}
+
+/// Returns whether a name stands for a system without a model, or for a file.
+pub fn has_only_processes(name: &str) -> bool {
+    let is_file = Manifest::is_file(name) || is_manifest(Path::new(name));
+    find_entry(name).is_none() && (is_file || names().contains(&name))
 }
 
 fn unknown_system(name: &str) -> String {

@@ -20,6 +20,9 @@ pub const SIGHTING: &str = "violation.json";
 /// The folder with the socket of a system that is up.
 pub const CONTROL: &str = "control";
 
+/// The events of the last episode of a run in virtual time.
+pub const EPISODE: &str = "episode.json";
+
 /// The report of `crashes`, which writes no other verdict.
 pub const CRASHES: &str = "crashes.json";
 

@@ -60,6 +60,7 @@ pub mod saved;
 pub mod saved_path;
 pub mod scenarios;
 pub mod shard;
+pub mod simulation;
 pub mod stack;
 pub mod stack_traces;
 pub mod summary;

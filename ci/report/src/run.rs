@@ -36,6 +36,7 @@ use super::phase::Phase;
 use super::roles::ProbedRole;
 use super::rounds::{EarlierRounds, FailedRound, RoundReport};
 use super::scenarios::ScenarioReport;
+use super::simulation::SimulationReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
 
@@ -92,6 +93,9 @@ pub struct RunReport {
     pub faults: Vec<FaultReport>,
     /// Empty without faults, or with a schedule from a file.
     pub scenarios: Vec<ScenarioReport>,
+    /// Set for a run in virtual time. All its times are virtual, except `seconds` and `cpu`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub simulation: Option<SimulationReport>,
     /// Empty if the faults came at fixed times, and not from scenarios.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<RoundReport>,

@@ -228,6 +228,11 @@ fn describe_test(report: &RunReport) -> String {
         ref several => parts.push(plural(several.len() as u64, "scenario")),
     }
 
+    if let Some(simulation) = &report.simulation {
+        parts.push(format!("seed {}", report.seed));
+        parts.push(plural(simulation.episode_count, "episode"));
+    }
+
     // A scenario that asks for fresh nodes gets a separate run for each round. The counts of faults
     // and operations would cover only one of these runs, so omit them.
     if report.earlier_rounds.is_empty() {

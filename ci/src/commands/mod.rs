@@ -95,7 +95,7 @@ enum CliCommand {
     Run(Box<campaigns::RunArgs>),
     /// Check every reachable state of a small cluster
     Check(Box<check::CheckArgs>),
-    /// Simulate larger clusters in virtual time, under random faults
+    /// Simulate a protocol or any system in virtual time, under random faults
     Simulate(simulate::SimulateArgs),
     /// Step through a protocol in the browser
     Explore(Box<explore::ExploreArgs>),
@@ -302,7 +302,7 @@ impl Cli {
         match self.command {
             CliCommand::List(args) => list::run(&args, self.format, detail),
             CliCommand::Check(args) => check::run(*args, self.format, detail),
-            CliCommand::Simulate(args) => simulate::run(args, self.format),
+            CliCommand::Simulate(args) => simulate::run(args, self.format, detail),
             CliCommand::Explore(args) => explore::run(&args, self.format),
             CliCommand::Run(args) => campaigns::run(*args, self.format, detail),
             CliCommand::Crashes(args) => campaigns::crashes(&args, self.format),

@@ -6,12 +6,14 @@
 //! progress, and prints its report with a command that repeats it. There are two entry points,
 //! which both call `SimulateArgs::run_seeds`:
 //!
-//! - `run` is the command.
+//! - `run` is the command. It leaves a system without a model to `campaigns`, which simulates its
+//!   processes.
 //! - `for_check` serves `tribunal check`, which simulates batches of seeds as well as searching.
 
 pub(crate) mod show;
 
 use std::cell::RefCell;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -19,21 +21,22 @@ use clap::Args;
 use tribunal_catalog::lookup;
 use tribunal_catalog::lookup::NameKind;
 use tribunal_pages::path_page;
-use tribunal_plan::types::List;
+use tribunal_plan::types::{List, SettingArg};
 use tribunal_search::registry::System;
 use tribunal_search::report::Verdict;
 use tribunal_search::simulate::{ExtraOptions, Fault, Progress, Report};
 use tribunal_search::system::Violation;
 use tribunal_search::{Seeds, SimulateOptions};
-use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::interrupt::Interrupt;
-use tribunal_terminal::output::{self, OutputFormat, shell_flag};
+use tribunal_terminal::output::{self, Detail, OutputFormat, shell_flag};
 use tribunal_terminal::output_file::{self, FileKind};
 use tribunal_terminal::program;
 use tribunal_terminal::progress::ProgressLine;
 use tribunal_terminal::units::{Time, in_range, with_commas};
 use tribunal_workload::WorkloadInfo;
 
+use super::campaigns;
 use super::check::{check_error, check_settings, parse_setting, setting_flags, time_and_left};
 use super::watchdog::{Findings, Watchdog};
 
@@ -45,14 +48,14 @@ const DEFAULT_SEEDS: Seeds = Seeds {
 /// `tribunal simulate`.
 #[derive(Args, Clone, Debug)]
 pub struct SimulateArgs {
-    /// The system (see `tribunal list systems`)
+    /// A name from `tribunal list systems`, a system.toml or its folder, or a campaign file
     pub system: String,
     /// Simulate the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Seeds to run, both ends included
-    #[arg(long, value_name = "A..B", default_value_t = DEFAULT_SEEDS, value_parser = parse_seeds)]
-    pub seeds: Seeds,
+    /// Seeds to run, both ends included [default: 1..1000; for processes, as many as fit the time limit]
+    #[arg(long, value_name = "A..B", value_parser = parse_seeds)]
+    pub seeds: Option<Seeds>,
     /// Run only this seed, or the first of `--seed-count`
     #[arg(long, short, value_name = "S", value_parser = in_range(0..=u64::MAX), conflicts_with = "seeds")]
     pub seed: Option<u64>,
@@ -60,16 +63,16 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "N", value_parser = in_range(1..=u64::MAX), conflicts_with = "seeds")]
     pub seed_count: Option<u64>,
     /// Faults to inject, as in kill,partition, none, or all that the system has [default: all]
-    #[arg(long, short, value_name = "LIST|all|none", value_parser = parse_faults)]
-    pub faults: Option<SimulatedFaults>,
+    #[arg(long, short, value_name = "LIST|all|none")]
+    pub faults: Option<String>,
     /// Operations that clients perform: a workload that `run` accepts for this system [default: each
     /// of these, and in half of the seeds the operations of `check`]
     #[arg(long, short, value_name = "NAME")]
     pub workload: Option<String>,
     /// Fix a setting of the system for every seed, as in pre-vote=1 (see `tribunal list settings`)
-    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
-    pub set: Vec<(String, u8)>,
-    /// Stop after this time, as in 90s or 10m
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub set: Vec<SettingArg>,
+    /// Stop after this time, as in 90s or 10m [default for processes: 60s, unless you name seeds]
     #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Spend up to this time on shortening a counterexample [default: a few seconds' work]
@@ -84,17 +87,33 @@ pub struct SimulateArgs {
     /// Number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
     pub threads: Option<u16>,
+    /// Folder for the run of processes that fails [default: tribunal-runs]
+    #[arg(long, short, value_name = "DIR")]
+    pub out: Option<PathBuf>,
 }
 
-/// The values of `simulate --faults`.
-#[derive(Clone, Debug)]
-pub enum SimulatedFaults {
-    /// All faults that the system supports.
-    All,
-    Only(List<Fault>),
+/// The flags for a model, which has faults and settings of its own kind.
+struct ModelArgs {
+    flags: SimulateArgs,
+    /// The faults that may be injected, or `None` for all that the system supports.
+    faults: Option<List<Fault>>,
+    set: Vec<(String, u8)>,
 }
 
-pub fn run(args: SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+impl Deref for ModelArgs {
+    type Target = SimulateArgs;
+
+    fn deref(&self) -> &SimulateArgs {
+        &self.flags
+    }
+}
+
+pub fn run(args: SimulateArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
+    if tribunal_catalog::has_only_processes(&args.system) {
+        return campaigns::simulate(&args, format, detail);
+    }
+
+    let args = ModelArgs::parse(args)?;
     let watchdog = Watchdog {
         command: "simulate",
         system: args.system.clone(),
@@ -117,7 +136,7 @@ pub fn with_shortening(limit: Option<Time>, shortening: Option<Time>) -> Option<
 }
 
 fn simulate(
-    args: &SimulateArgs,
+    args: &ModelArgs,
     format: OutputFormat,
     findings: &Findings,
 ) -> anyhow::Result<Conclusion> {
@@ -133,7 +152,7 @@ fn simulate(
     if args.events.is_some() && first != last {
         refuse!("--events writes a single seed: pass it too, as in --seed 7");
     }
-    if let (None, Some(note)) = (&args.events, single_seed_hint(args.seeds)) {
+    if let (None, Some(note)) = (&args.events, args.seeds.and_then(single_seed_hint)) {
         eprintln!("{note}");
     }
 
@@ -177,10 +196,10 @@ pub fn for_check(
     stage: &str,
     findings: &Findings,
 ) -> anyhow::Result<SeedRun> {
-    let args = SimulateArgs {
+    let args = ModelArgs::parse(SimulateArgs {
         system: source.system.to_owned(),
         bug: source.bug.map(str::to_owned),
-        seeds,
+        seeds: Some(seeds),
         seed: None,
         seed_count: None,
         faults: None,
@@ -191,7 +210,8 @@ pub fn for_check(
         html: None,
         events: None,
         threads: u16::try_from(source.threads).ok(),
-    };
+        out: None,
+    })?;
     let system = args.model()?;
     let options = args.options(&*system)?;
     let report = args.run_seeds(&*system, &[], &options, Some(stage), findings)?;
@@ -260,10 +280,11 @@ fn progress_text(
 const ALL: &str = "all";
 const NONE: &str = "none";
 
-fn parse_faults(text: &str) -> Result<SimulatedFaults, String> {
+/// Returns `None` for all faults.
+fn parse_faults(text: &str) -> Result<Option<List<Fault>>, String> {
     match text {
-        ALL => return Ok(SimulatedFaults::All),
-        NONE => return Ok(SimulatedFaults::Only(List::default())),
+        ALL => return Ok(None),
+        NONE => return Ok(Some(List::default())),
         _ => {}
     }
 
@@ -272,10 +293,42 @@ fn parse_faults(text: &str) -> Result<SimulatedFaults, String> {
     let names = text.split(',').map(str::trim);
     let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
     let faults = faults.collect::<Result<_, _>>()?;
-    Ok(SimulatedFaults::Only(List(faults)))
+    Ok(Some(List(faults)))
 }
 
 impl SimulateArgs {
+    pub fn has_seeds(&self) -> bool {
+        self.seeds.is_some() || self.seed.is_some() || self.seed_count.is_some()
+    }
+
+    pub fn chosen_seeds(&self) -> Seeds {
+        if self.seed.is_none() && self.seed_count.is_none() {
+            return self.seeds.unwrap_or(DEFAULT_SEEDS);
+        }
+
+        let first = self.seed.unwrap_or(DEFAULT_SEEDS.first);
+        let last = first.saturating_add(self.seed_count.unwrap_or(1) - 1);
+        Seeds { first, last }
+    }
+}
+
+impl ModelArgs {
+    fn parse(flags: SimulateArgs) -> anyhow::Result<ModelArgs> {
+        if flags.out.is_some() {
+            refuse!("--out is for processes, and a model leaves no folder; try --html");
+        }
+        let faults = flags.faults.as_deref().map(parse_faults).transpose();
+        let set = flags.set.iter().map(|it| parse_setting(&it.to_string()));
+        let set: Result<_, _> = set.collect();
+        Ok(ModelArgs {
+            faults: faults
+                .map_err(|why| usage(format!("--faults: {why}")))?
+                .flatten(),
+            set: set.map_err(|why| usage(format!("--set: {why}")))?,
+            flags,
+        })
+    }
+
     /// Runs the seeds, and shows their progress. A violation is printed and stored in `findings` as
     /// soon as it is found, so that it is not lost if the watchdog ends the shortening.
     fn run_seeds(
@@ -376,26 +429,8 @@ impl SimulateArgs {
         )
     }
 
-    /// Returns the faults that may be injected, or `None` for all that the system supports.
-    fn chosen_faults(&self) -> Option<&List<Fault>> {
-        match &self.faults {
-            Some(SimulatedFaults::Only(faults)) => Some(faults),
-            Some(SimulatedFaults::All) | None => None,
-        }
-    }
-
     fn fault_list(&self) -> Option<&[Fault]> {
-        self.chosen_faults().map(|List(faults)| &**faults)
-    }
-
-    fn chosen_seeds(&self) -> Seeds {
-        if self.seed.is_none() && self.seed_count.is_none() {
-            return self.seeds;
-        }
-
-        let first = self.seed.unwrap_or(DEFAULT_SEEDS.first);
-        let last = first.saturating_add(self.seed_count.unwrap_or(1) - 1);
-        Seeds { first, last }
+        self.faults.as_ref().map(|List(faults)| &**faults)
     }
 
     fn options(&self, system: &dyn System) -> anyhow::Result<SimulateOptions> {
@@ -422,7 +457,7 @@ impl SimulateArgs {
     fn command_line(&self, seeds: Seeds) -> String {
         let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
-        words.extend(self.chosen_faults().map(|list| format!("--faults {list}")));
+        words.extend(self.faults.as_ref().map(|list| format!("--faults {list}")));
         words.extend(self.workload.iter().map(|it| shell_flag("--workload", it)));
         words.extend(setting_flags(&self.set));
 

@@ -33,6 +33,21 @@ pub struct Contest {
     pub read: Invocation,
 }
 
+/// The operations of a workload on registers, for a caller that chooses the keys itself. All values
+/// that they write are distinct.
+pub trait Registers {
+    /// Returns a key that the workload never chooses.
+    fn fresh_key(&mut self) -> i64;
+
+    fn read(&mut self, key: i64) -> Invocation;
+
+    fn write(&mut self, key: i64) -> Invocation;
+
+    /// Returns a cas from the newest value that an operation has seen, or a write if the system
+    /// has no such cas.
+    fn swap(&mut self, key: i64) -> Invocation;
+}
+
 /// A generator of client operations, which learns from their outcomes.
 pub trait Workload: Send {
     // Before the load.
@@ -119,6 +134,11 @@ pub trait Workload: Send {
     /// workload has no such keys.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let _ = (key, value);
+        None
+    }
+
+    /// Returns the operations for the episodes of virtual time, if they can choose the keys.
+    fn as_registers(&mut self) -> Option<&mut dyn Registers> {
         None
     }
 

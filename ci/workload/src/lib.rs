@@ -77,7 +77,7 @@ use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::client::SUSPECTS;
 use tribunal_systems::registered;
 
-pub use self::generator::{Contest, REST_AFTER_FAILURE, ReadProgress, Workload};
+pub use self::generator::{Contest, REST_AFTER_FAILURE, ReadProgress, Registers, Workload};
 pub use self::info::{DEFAULT_OPS_PER_KEY, ObjectKind, RunDefaults, WorkloadInfo};
 pub use self::jobs::Jobs;
 pub use self::judge::Judge;

@@ -19,7 +19,7 @@ use tribunal_runtime::adapter::{Completion, Invocation};
 use tribunal_terminal::units::Share;
 
 use super::keys::KeyPool;
-use super::{CAS_FROM_NIL, Contest, LoadParams, Workload, op, read, value_after};
+use super::{CAS_FROM_NIL, Contest, LoadParams, Registers, Workload, op, read, value_after};
 
 /// The number of values that a key with a small domain takes.
 const DOMAIN: i64 = 5;
@@ -101,6 +101,31 @@ impl RegisterWorkload {
             false => stream.random_range(0..seen.len()),
         };
         seen[at].clone()
+    }
+}
+
+impl Registers for RegisterWorkload {
+    fn fresh_key(&mut self) -> i64 {
+        self.keys.allocate()
+    }
+
+    fn read(&mut self, key: i64) -> Invocation {
+        read(key)
+    }
+
+    fn write(&mut self, key: i64) -> Invocation {
+        self.write_to(key)
+    }
+
+    fn swap(&mut self, key: i64) -> Invocation {
+        let write = self.write_to(key);
+        let newest = self.recent.get(&key).and_then(VecDeque::front);
+        let old = newest.cloned().unwrap_or_default();
+        let has_cas_from_nil = self.empty == Value::Null;
+        if !self.has_cas || old == Value::Null && !has_cas_from_nil {
+            return write;
+        }
+        op("cas", key, Value::List(vec![old, write.value]))
     }
 }
 
@@ -190,6 +215,10 @@ impl Workload for RegisterWorkload {
     /// Returns a write that only adds data, under a key that the workload never uses.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         Some(op("write", key, value))
+    }
+
+    fn as_registers(&mut self) -> Option<&mut dyn Registers> {
+        Some(self)
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -17,11 +17,13 @@
 //! | [`player`], [`observations`] | one round of a script, and the events that it waits for |
 //! | `absence` | the nodes that cut links leave outside their cluster |
 //! | [`scenarios`], [`timed`] | the generators of scripts |
+//! | [`episodes`] | the policy of virtual time, which chooses single events and needs no script |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 
 mod absence;
 pub mod command_step;
+pub mod episodes;
 pub mod fault_order;
 pub mod fault_step;
 pub mod heal;

@@ -12,6 +12,7 @@
 //! | [`start`], [`running`] | a cluster with all that its nodes need |
 //! | [`lifecycle`] | starts, probes, restarts and stops the nodes |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | the resources that a cluster needs of this host |
+//! | [`simulation`] | the way into virtual time |
 //! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
 //! | [`live`] | the nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
@@ -49,6 +50,7 @@ pub mod purpose;
 mod quiet_period;
 pub mod run_state;
 pub mod running;
+pub mod simulation;
 pub mod start;
 pub mod tested_program;
 pub mod workers;
@@ -77,8 +79,11 @@ pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
 
 /// Obtains the limit on open files and the network that a plan needs. Every command calls this
 /// before it starts a cluster, and before this process has threads. It may continue the program in
-/// a namespace, and then never returns.
+/// a namespace or in virtual time, and then never returns.
 pub fn prepare_machine(plan: Plan, net_use: NetUse) -> anyhow::Result<Plan> {
     fd_limit::raise(&plan.system, &plan.load)?;
-    net_choice::enter_network(plan, net_use)
+    match &plan.faults.simulation {
+        Some(simulation) => simulation::enter(&plan, simulation, net_use).map(|()| plan),
+        None => net_choice::enter_network(plan, net_use),
+    }
 }

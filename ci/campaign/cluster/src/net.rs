@@ -44,6 +44,7 @@ use tribunal_terminal::exit::usage;
 
 use super::containers::RunContainers;
 use super::purpose::Purpose;
+use super::running::Courier;
 
 /// Makes the host names of the nodes resolve, if this thread has its own mounts.
 pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> anyhow::Result<()> {
@@ -92,6 +93,8 @@ pub struct RunNetwork {
     /// The network namespace of each node, if it has its own.
     pub namespaces: BTreeMap<Node, Arc<OwnedFd>>,
     pub containers: Option<RunContainers>,
+    /// Delivers the packets in virtual time.
+    pub courier: Option<Courier>,
     /// Reserves the addresses for this run until it is dropped.
     pub leases: Box<dyn Any + Send + Sync>,
 }
@@ -103,6 +106,7 @@ impl RunNetwork {
             links: Box::new(links),
             namespaces: BTreeMap::new(),
             containers: None,
+            courier: None,
             leases: Box::new(leases),
         }
     }
@@ -218,6 +222,9 @@ impl<'a> NodeLayout<'a> {
         // disks that it rebuilds from them.
         let cluster_name = if purpose.records_calls() {
             format!("crashes-{}", plan.seed)
+        } else if plan.faults.simulation.is_some() {
+            // Nodes may derive their ids from the name, and a seed must repeat.
+            format!("simulation-{}", plan.seed)
         } else {
             let run = folder.shown().file_name().unwrap_or_default();
             format!("{}-{}", run.to_string_lossy(), std::process::id())

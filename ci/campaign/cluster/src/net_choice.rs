@@ -256,7 +256,7 @@ fn try_switch(system: &SystemPlan, needs: SwitchNeeds, net_use: NetUse) -> anyho
 }
 
 /// Starts the inner process, waits for it, and returns its exit code.
-fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
+pub(crate) fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
     // This comes first. Its janitor would otherwise inherit the pipe whose end a `Session` waits for.
     if let Some(folder) = private_folder::for_inner_process().context("create a private folder")? {
         // SAFETY: this process has only one thread, or it could not enter namespaces.

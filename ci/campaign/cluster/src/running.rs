@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tribunal_nemesis::node_name;
 use tribunal_nemesis::process::ExitEvent;
+#[cfg(target_os = "linux")]
+pub use tribunal_nemesis::switch::streams::{Courier, StreamNetwork};
 use tribunal_report::phase::Phase;
 use tribunal_terminal::interrupt::Interrupt;
 
@@ -29,6 +31,25 @@ pub struct RunningCluster {
     /// Reserves the addresses of the nodes.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
     pub(super) containers: Option<RunContainers>,
+    pub(super) courier: Option<Courier>,
+}
+
+/// Only Linux has virtual time.
+#[cfg(not(target_os = "linux"))]
+pub enum Courier {}
+
+#[cfg(target_os = "linux")]
+impl RunningCluster {
+    /// Takes the network of virtual time, which delivers nothing until it is returned.
+    pub fn take_network(&mut self) -> std::io::Result<StreamNetwork> {
+        let courier = self.courier.take();
+        courier.expect("only a simulation asks").take_network()
+    }
+
+    pub fn return_network(&mut self, network: StreamNetwork) -> std::io::Result<()> {
+        self.courier = Some(Courier::start(network)?);
+        Ok(())
+    }
 }
 
 impl RunningCluster {

@@ -101,6 +101,7 @@ impl ClusterStart<'_> {
             cpu_before,
             _leases: network.leases,
             containers: network.containers,
+            courier: network.courier,
         })
     }
 
@@ -194,9 +195,12 @@ impl ClusterStart<'_> {
                 logs: from_manifest.logs,
                 clock: None,
                 disk: None,
+                virtual_node: None,
             };
             // A service with `once` gets no faulty disk or clock.
-            if index < lasting.len() {
+            if index < lasting.len() && self.plan.faults.simulation.is_some() {
+                setup.virtual_node = Some(Arc::new(self.make_virtual_node(node)?));
+            } else if index < lasting.len() {
                 let disk = match &recorder {
                     Some(recorder) => Some(FaultyDisk::recorded(Arc::clone(recorder), index)),
                     None => self.make_disk(node),

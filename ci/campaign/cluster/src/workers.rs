@@ -214,11 +214,11 @@ async fn run_worker(
 }
 
 /// A client with its process number in the history.
-type ProcessClient = (u64, Box<dyn Client>);
+pub type ProcessClient = (u64, Box<dyn Client>);
 
 /// Performs and records one operation, and shows its completion to the workload. Returns the client
 /// for reuse.
-async fn invoke(
+pub async fn invoke(
     run: Arc<RunState>,
     worker: usize,
     (process, mut client): ProcessClient,

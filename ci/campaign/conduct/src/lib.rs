@@ -20,6 +20,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`pressure`], [`contention`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
+//! | `simulation` | replaces these phases in virtual time: episodes |
 //! | [`on_demand`] | replaces these phases in `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after the heal |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
@@ -61,6 +62,8 @@ pub mod settling;
 mod shard_writes;
 mod shares;
 pub mod sightings;
+#[cfg(target_os = "linux")]
+mod simulation;
 #[cfg(test)]
 mod testing;
 
@@ -182,7 +185,11 @@ impl<'a> Conductor<'a> {
             }
         }
 
-        if serves && !interrupt.is_set() {
+        #[cfg(target_os = "linux")]
+        if serves && let Some(simulation) = self.plan.faults.simulation.clone() {
+            self.run_episodes(&simulation, interrupt).await?;
+        }
+        if serves && !interrupt.is_set() && self.plan.faults.simulation.is_none() {
             // At the deadline of `--for`, the load heals its faults and ends. If that takes more
             // than a few seconds, `overdue` completes, and the load is abandoned. A run on other
             // hosts never does that, because its faults would outlast the harness.
@@ -245,6 +252,10 @@ impl<'a> Conductor<'a> {
         }
 
         let mut course = self.course;
+        #[cfg(target_os = "linux")]
+        if let Some(report) = &mut course.simulation {
+            simulation::add_times(report, self.running.began.elapsed());
+        }
         course.exits.extend(self.running.take_exits());
         // Find the transactions that stayed in doubt for long while their coordinator was away.
         let blocked_after = self.plan.system.blocked_after();

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
+use tribunal_nemesis::virtual_time;
 use tribunal_record::machine::{MachineLog, MachineSample};
 
 use self::scheduler::SchedulerCounters;
@@ -39,7 +40,10 @@ impl MachineWatch {
             cores: thread::available_parallelism().map_or(1, usize::from),
         }));
         let mut sampling = JoinSet::new();
-        sampling.spawn(sample_forever(Arc::clone(&log)));
+        // No other work on the host can take virtual time from a node.
+        if !virtual_time::is_inside() {
+            sampling.spawn(sample_forever(Arc::clone(&log)));
+        }
         MachineWatch {
             log,
             _sampling: sampling,

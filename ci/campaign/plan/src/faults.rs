@@ -3,7 +3,8 @@
 //!
 //! By default the faults are *drawn*: generated from the seed. Such a run plays Tribunal's
 //! scenarios, with random faults among them. The user can instead give the faults: as the scenarios
-//! of a campaign file, as a schedule file, or one by one during `tribunal up`.
+//! of a campaign file, as a schedule file, or one by one during `tribunal up`. In virtual time,
+//! episodes choose them.
 //!
 //! | module | decides |
 //! |---|---|
@@ -35,6 +36,7 @@ use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault};
 use super::refusals::require_whole_milliseconds;
 use super::roles::KnownRoles;
 use super::scenarios::{OnlyRandom, tables};
+use super::simulation::{self, Simulation};
 use super::system::SystemPlan;
 use super::types::List;
 use super::{UserOptions, places};
@@ -49,6 +51,8 @@ pub struct FaultPlan {
     /// have one.
     pub playlist: Option<Playlist>,
     pub scenario_file: Option<PathBuf>,
+    /// The episodes of a run in virtual time, which choose their faults among `kinds`.
+    pub simulation: Option<Simulation>,
     /// True if the user asks for each fault during the run. `kinds` are then the faults that may
     /// come.
     pub is_on_demand: bool,
@@ -94,6 +98,10 @@ impl FaultPlan {
         workload: &WorkloadInfo,
         setting: DrawSetting<'_>,
     ) -> anyhow::Result<FaultPlan> {
+        if let Some(episodes) = &options.episodes {
+            return simulation::resolve(options, episodes, workload, setting.system);
+        }
+
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
         let playlist = tables::read_playlist(options, workload, setting.system)?;
@@ -119,6 +127,7 @@ impl FaultPlan {
             without_clock,
             schedule_file: options.schedule.clone(),
             playlist,
+            simulation: None,
             scenario_file: options.scenario_file.clone(),
             is_on_demand: options.is_on_demand,
             draw: places::prefer_services(info, with_timing_of(workload, options, setting.time)),
@@ -173,7 +182,10 @@ impl FaultPlan {
 
     /// Returns whether the faults are generated at random, and not given by a file or by the user.
     pub fn is_drawn(&self) -> bool {
-        self.schedule_file.is_none() && self.playlist.is_none() && !self.is_on_demand
+        self.schedule_file.is_none()
+            && self.playlist.is_none()
+            && self.simulation.is_none()
+            && !self.is_on_demand
     }
 
     /// Returns whether the run plays Tribunal's built-in scenarios.

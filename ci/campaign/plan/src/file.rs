@@ -161,6 +161,11 @@ impl Plan {
             };
         }
 
+        if self.faults.simulation.is_some() {
+            options.time = None;
+            options.schedule = None;
+        }
+
         let folder = folder.canonicalize().context("find the run's folder")?;
         options.make_relative(&folder, &working_folder());
         let mut text = toml_fields::write(&options).context("write the campaign as TOML")?;
@@ -223,6 +228,8 @@ impl Plan {
             faults: Some(FaultsArg::These(faults.kinds.clone())),
             schedule: Some(PathBuf::from(SCHEDULE)),
             draw: faults.draw.clone(),
+            episodes: faults.simulation.as_ref().map(|it| it.episodes.clone()),
+            virtual_day: faults.simulation.as_ref().map(|it| it.day),
             all_faults: faults.has_all_kinds.then_some(true),
             bursts: faults.has_bursts.then_some(true),
             // In a paced run, each fault waits until the system works again.

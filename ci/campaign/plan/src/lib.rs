@@ -16,6 +16,7 @@
 //! | [`real_disk`] | whether the folder of a run can show a power failure |
 //! | `fault_order` | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | the connections between several services, and which services and connections get which faults |
+//! | [`simulation`] | the episodes of a run in virtual time |
 //! | [`swarm`] | the options that each run of a soak chooses at random |
 //! | [`folder`], `file`, `file_version`, `checkout` | a run's folder, the campaign file in it, and that file's version and paths |
 //! | [`testing`] | plans for tests |
@@ -53,6 +54,7 @@ pub mod scenarios;
 pub mod schedule;
 pub mod seed;
 pub mod series;
+pub mod simulation;
 mod stress;
 mod support;
 pub mod swarm;
@@ -136,6 +138,7 @@ impl Plan {
     /// Builds the plan from the user's options, or says why they cannot work.
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
         let system = SystemPlan::resolve(options)?;
+        let options = &simulation::with_defaults(options);
         // Make the system's own node names, such as `app-1`, apply while the options are parsed.
         with_names(system.names(), || Plan::for_system(system, options))
     }
@@ -214,6 +217,11 @@ impl Plan {
     /// Refuses a plan that the system's adapter, or this host, cannot carry out.
     pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
         support::check_use(self)?;
+        if self.faults.simulation.is_some() {
+            // Virtual time has its own clocks and disks, which work for every program.
+            support::check_load(&self.system.info, &self.load)?;
+            return support::check_compaction(adapter, self.system.compact_after);
+        }
         self.check_script_support(adapter)?;
         let kinds = self.faults.requested_kinds(schedule);
         if self.faults.is_drawn() {

@@ -21,6 +21,7 @@ use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_catalog::declare_faults;
 use tribunal_report::files::{CAMPAIGN, HISTORY};
 use tribunal_report::saved::SavedReport;
+use tribunal_scripts::episodes::EpisodeList;
 use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::joined;
@@ -90,6 +91,12 @@ pub struct UserOptions {
     /// take effect. Runs write it.
     #[arg(skip)]
     pub all_faults: Option<bool>,
+    /// Run in virtual time, and play these episodes: numbers, ranges, and episodes with only some of their steps, as in `"1..20,31:2+3"`
+    #[arg(skip)]
+    pub episodes: Option<EpisodeList>,
+    /// The day on which the clocks of virtual time begin, counted from 1970; tomorrow by default. Runs write it
+    #[arg(skip)]
+    pub virtual_day: Option<u32>,
     /// `true` if clients ignore `rate` while a fault waits for a trigger point, as they do in
     /// scenarios. Runs write it.
     #[arg(skip)]
@@ -346,6 +353,8 @@ impl UserOptions {
         let names = flags.get_arguments().filter_map(Arg::get_long);
         let names = ["system"].into_iter().chain(names).chain([
             "all-faults",
+            "episodes",
+            "virtual-day",
             "bursts",
             "paced",
             "test",
@@ -418,7 +427,7 @@ impl UserOptions {
             }
 
             // These keys are not flags, and their types enforce their ranges.
-            if ["repeat", "version"].contains(&&**name.get_ref()) {
+            if ["repeat", "version", "virtual-day"].contains(&&**name.get_ref()) {
                 continue;
             }
 
@@ -506,6 +515,8 @@ impl UserOptions {
             schedule: self.schedule.or(other.schedule),
             draw: self.draw.or(other.draw),
             all_faults: self.all_faults.or(other.all_faults),
+            episodes: self.episodes.or(other.episodes),
+            virtual_day: self.virtual_day.or(other.virtual_day),
             bursts: self.bursts.or(other.bursts),
             paced: self.paced.or(other.paced),
             is_on_demand: self.is_on_demand,

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the user's scenarios, in a campaign file | their faults, from a dry run |
 //! | `--schedule FILE` | the faults of that file |
-//! | the user, under `tribunal up` | no faults |
+//! | the user, under `tribunal up`; episodes | no faults |
 //! | the seed | faults that are *drawn*: generated at random |
 //!
 //! | module | job |
@@ -41,7 +41,10 @@ impl Plan {
         if let Some(path) = &self.faults.schedule_file {
             return self.read_schedule(path);
         }
-        if self.faults.kinds.0.is_empty() || self.faults.is_on_demand {
+        if self.faults.kinds.0.is_empty()
+            || self.faults.is_on_demand
+            || self.faults.simulation.is_some()
+        {
             return Ok(Schedule {
                 seed: self.seed,
                 ..Schedule::default()

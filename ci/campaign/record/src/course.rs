@@ -24,6 +24,7 @@ use tribunal_nemesis::{FaultReport, Healing, node_name};
 use tribunal_report::phase::Phase;
 use tribunal_report::rounds::RoundReport;
 use tribunal_report::scenarios::ScenarioReport;
+use tribunal_report::simulation::SimulationReport;
 use tribunal_runtime::adapter::NodeNumber;
 use tribunal_scripts::player::UnmetExpectation;
 use tribunal_terminal::output::joined;
@@ -49,6 +50,8 @@ pub struct Course {
     pub faults: Vec<FaultReport>,
     pub scenarios: Vec<ScenarioReport>,
     pub rounds: Vec<RoundReport>,
+    /// Set if the load was the episodes of virtual time.
+    pub simulation: Option<SimulationReport>,
     /// The reason why one of the user's scenarios did not complete its rounds.
     pub unreached: Option<String>,
     /// A scenario's step `expect` runs a command and checks its output. This is the one that

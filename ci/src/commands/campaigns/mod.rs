@@ -9,6 +9,7 @@
 //! | [`soak_part`] | the file of a soak for `merge`, from which a shard goes on |
 //! | [`cut_run`] | the run of a soak that `--for` has cut short |
 //! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
+//! | [`simulated`] | `simulate`, `replay` and `shrink` for processes in virtual time |
 //! | [`up`], [`control`] | `up`, and the commands that act on its system |
 //! | [`path_replay`] | `replay` of a path of the model checker |
 
@@ -34,6 +35,8 @@ mod series;
 #[cfg(unix)]
 mod shrink;
 #[cfg(unix)]
+mod simulated;
+#[cfg(unix)]
 mod single;
 #[cfg(unix)]
 mod soak_part;
@@ -45,7 +48,7 @@ mod up;
 pub use self::args::{CrashArgs, ReplayArgs, RunArgs, ShrinkArgs, SoakArgs};
 #[cfg(windows)]
 pub use self::unsupported::{
-    check_adapter, crashes, down, fault, heal, port, replay, run, shrink, soak, up,
+    check_adapter, crashes, down, fault, heal, port, replay, run, shrink, simulate, soak, up,
 };
 pub use self::up_args::{DownArgs, FaultArgs, HealArgs, PortArgs, UpArgs};
 #[cfg(unix)]
@@ -55,5 +58,6 @@ pub use self::{
     crashes::run as crashes,
     run::{replay, run, soak},
     shrink::run as shrink,
+    simulated::simulate,
     up::run as up,
 };

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | a counterexample of a check or a simulation | follows its steps with real processes |
 //! | a crashed disk that `tribunal crashes` has saved | leaves it to the module `crashes` |
+//! | a run in virtual time | leaves it to the module `simulated` |
 //! | a run that failed | tries to reproduce the failure |
 //! | any other run | repeats the run |
 
@@ -34,7 +35,7 @@ use tribunal_terminal::program;
 
 use super::replay::{ReplayReport, run_until_failure};
 use super::series::{self, RunSeries};
-use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
+use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, simulated, single};
 
 // The values for `seed_step` in `run_series`.
 const NEXT_SEED: u32 = 1;
@@ -47,7 +48,11 @@ pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     } else {
         NetUse::Run
     };
-    let plan = prepare_machine(args.common.campaign()?, net_use)?;
+    let plan = args.common.campaign()?;
+    if args.seed_count > 1 {
+        refuse_episodes(&plan, "--seed-count")?;
+    }
+    let plan = prepare_machine(plan, net_use)?;
     if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
         // The *playlist* has the scenarios that the run will play. If the file has scenarios and
@@ -76,6 +81,7 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         refuse!("--shard needs --seed, so that all hosts count from the same one");
     }
     let mut plan = Plan::resolve(&options)?;
+    refuse_episodes(&plan, "a soak")?;
     // With `--swarm`, the soak varies its runs, and in some a node loses all its packets for a
     // minute. Only the virtual network (`--net switch`) can drop packets, so prefer it.
     if args.swarm {
@@ -88,6 +94,17 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         plan.system.print_bug_hint()?;
     }
     Ok(verdict)
+}
+
+/// Refuses a campaign with episodes for several runs in this process, which has only one seed.
+fn refuse_episodes(plan: &Plan, what: &str) -> anyhow::Result<()> {
+    if plan.faults.simulation.is_some() {
+        let program = program::name();
+        refuse!(
+            "{what} cannot have `episodes`; `{program} simulate FILE` plays them with many seeds"
+        );
+    }
+    Ok(())
 }
 
 pub fn replay(
@@ -124,7 +141,11 @@ fn replay_run(
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
     let leave_running = false;
-    let plan = prepare_machine(read_plan(&args.run, "replay")?, NetUse::Run)?;
+    let plan = read_plan(&args.run, "replay")?;
+    if plan.faults.simulation.is_some() {
+        return simulated::replay(args, plan, format, detail);
+    }
+    let plan = prepare_machine(plan, NetUse::Run)?;
     single::print_system_folder(&plan);
     note_changed_images(&plan, &args.run);
     let out = folder::out_for(args.out.clone(), &args.run);
@@ -211,7 +232,7 @@ fn run_and_show(
 }
 
 /// Formats a report. After a failure, suggests the command that shrinks it.
-fn show(report: &RunReport, detail: Detail) -> String {
+pub(super) fn show(report: &RunReport, detail: Detail) -> String {
     let mut text = single::show(report, detail);
     if report.verdict == Conclusion::Invalid {
         let (program, run) = (program::name(), output::shell_path(&report.run));

@@ -53,12 +53,15 @@ use self::report::{
     NotReproduced, OtherFinding, PlanSize, ShrinkReport, ShrinkSummary, SuiteAdvice,
 };
 use self::runner::ShrinkRunner;
-use self::target::Target;
-use super::{ShrinkArgs, single};
+pub(super) use self::target::Target;
+use super::{ShrinkArgs, simulated, single};
 
 pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
+    if recorded.faults.simulation.is_some() {
+        return simulated::shrink(args, recorded, format, detail);
+    }
     let (target, original) = failed_check(&args.run, &recorded.system.source)?;
     let whole_plan = prepare_plan(recorded)?;
 
@@ -151,7 +154,7 @@ fn report_not_reproduced(
 }
 
 /// Returns the first failed check of a saved run, as the target to reproduce, and the run's report.
-fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, SavedReport)> {
+pub(super) fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, SavedReport)> {
     let (shown, program) = (shell_path(run), program::name());
     let file = run.join(VERDICT);
     let text = fs::read_to_string(&file).map_err(|error| {

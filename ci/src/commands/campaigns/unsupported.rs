@@ -15,6 +15,6 @@ pub fn run<A>(args: A, format: OutputFormat, _: Detail) -> anyhow::Result<Conclu
 }
 
 pub use self::{
-    run as replay, run as shrink, run as up, soak as check_adapter, soak as crashes, soak as down,
-    soak as fault, soak as heal, soak as port,
+    run as replay, run as shrink, run as simulate, run as up, soak as check_adapter,
+    soak as crashes, soak as down, soak as fault, soak as heal, soak as port,
 };

@@ -256,6 +256,11 @@ impl Restarts {
         (self.policies.contains_key(&node) || may_get_io_uring) && !state.given_up.contains(&node)
     }
 
+    /// Returns whether any node has exited, and stays down.
+    pub fn has_given_up_any(&self) -> bool {
+        !self.state.lock().given_up.is_empty()
+    }
+
     fn give_up(&self, event: ExitEvent, final_exits: &UnboundedSender<ExitEvent>) {
         let mut state = self.state.lock();
         state.given_up.insert(event.node);

@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use anyhow::Context;
 use tribunal_adapter::System;
 use tribunal_containers::layout::RunLayout;
-use tribunal_nemesis::Node;
 use tribunal_nemesis::switch::Switch;
+use tribunal_nemesis::switch::streams::Courier;
+use tribunal_nemesis::{Node, virtual_time};
 
 use super::{NodeLayout, RunNetwork};
 use crate::containers::RunContainers;
@@ -84,12 +85,19 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
         apply_networks(&switch, &containers.layout)?;
     }
 
+    let mut courier = None;
+    if virtual_time::is_inside() {
+        let streams = switch.streams().and_then(Courier::start);
+        courier = Some(streams.context("lay the network of virtual time")?);
+    }
+
     let namespaces = nodes.iter();
     let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
     // `leases` stays empty, because the addresses of a private network need no reservation.
     Ok(RunNetwork {
         plans,
         containers,
+        courier,
         namespaces: namespaces.collect(),
         links: Box::new(switch),
         leases: Box::new(()),

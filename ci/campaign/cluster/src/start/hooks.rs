@@ -15,6 +15,7 @@ use std::sync::Arc;
 use tribunal_adapter::NodePlan;
 use tribunal_nemesis::clock::FakeClock;
 use tribunal_nemesis::disk::FaultyDisk;
+use tribunal_nemesis::virtual_time::VirtualNode;
 use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction};
 
 use super::ClusterStart;
@@ -27,6 +28,14 @@ struct DiskNeeds {
 }
 
 impl ClusterStart<'_> {
+    /// Announces a node to the supervisor of virtual time, which has its clock and its disk.
+    pub(super) fn make_virtual_node(&self, node: &NodePlan) -> std::io::Result<VirtualNode> {
+        // A kill needs the disk too, to come in the middle of the node's work on its files.
+        let kinds = self.plan.simulated_kinds_for(node.node);
+        let may_crash = kinds.iter().any(|kind| kind.ends_processes());
+        VirtualNode::new(node.node, may_crash.then(|| node.data.clone()))
+    }
+
     /// Returns a disk that intercepts the file calls of a node, or `None` if nothing needs one.
     pub(super) fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
         let needs = self.disk_needs(node)?;
