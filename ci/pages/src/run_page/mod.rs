@@ -11,6 +11,7 @@
 //! | `run.*` | the page |
 //! | `plots.js`, `tables.js` | the synchronised plots, and the tables |
 //! | `map.js`, `leads.js` | the services with their edges; the faults and log lines around a violation |
+//! | `episode.js` | the last episode of a run in virtual time |
 //!
 //! The report is a single file that loads nothing. It embeds [the page of a refuted
 //! history](super::history_page), if the run has one. Text from a run, such as a log line, is
@@ -32,6 +33,7 @@ use tribunal_report::circumstances::Circumstances;
 use tribunal_report::files::{HISTORY, PAGE, VERDICT};
 use tribunal_report::hosts::Hosts;
 use tribunal_report::saved::SavedReport;
+use tribunal_report::simulation::EpisodeLog;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output;
 use tribunal_terminal::output_file::{self, FileKind};
@@ -43,12 +45,13 @@ use super::messages;
 
 const BODY: &str = include_str!("run.html");
 const STYLE: &str = include_str!("run.css");
-const SCRIPTS: [&str; 5] = [
+const SCRIPTS: [&str; 6] = [
     FOREIGN_TEXT,
     include_str!("plots.js"),
     include_str!("tables.js"),
     include_str!("map.js"),
     include_str!("leads.js"),
+    include_str!("episode.js"),
 ];
 
 /// The fields of a report that hold Tribunal's own sentences.
@@ -62,6 +65,7 @@ struct PageData<'a> {
     gathered: &'a PlotData,
     #[serde(flatten)]
     logs: RunLogs,
+    episode: Option<EpisodeLog>,
     /// The sentence above the faults around the violation.
     fault_heading: Option<String>,
     /// The sentence above the log lines around the violation.
@@ -142,6 +146,7 @@ impl RunPage {
             verdict: &self.report_with_hosts(),
             gathered: &self.plots,
             logs: logs::read(folder, report, self.plots.refuted),
+            episode: EpisodeLog::of_run(folder),
             fault_heading: report.circumstances().map(Circumstances::fault_heading),
             line_heading: report.circumstances().map(Circumstances::line_heading),
         });

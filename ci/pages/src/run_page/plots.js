@@ -1,6 +1,6 @@
 // The plots: one canvas, one stretch of time, which everything on it shares.
 
-const { verdict, gathered, logs, merged_lines: mergedLines, ...sentences } = JSON.parse(document.getElementById('data').textContent);
+const { verdict, gathered, logs, episode, merged_lines: mergedLines, ...sentences } = JSON.parse(document.getElementById('data').textContent);
 const byId = id => document.getElementById(id);
 
 const withHost = node => (Object.hasOwn(verdict.hosts ?? {}, node) ? `${node} (${verdict.hosts[node]})` : node);
