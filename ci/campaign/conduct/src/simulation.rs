@@ -34,10 +34,6 @@ use tribunal_terminal::interrupt::Interrupt;
 use self::world::SimulatedCluster;
 use crate::{Conductor, recovery};
 
-/// The precision of the harness's timers during the episodes. Its threads then poll five times in
-/// a virtual second, and not hundreds of times.
-const HARNESS_GRAIN: Duration = Duration::from_millis(200);
-
 /// The number of episodes in a row without a success after which a cluster counts as stuck. The
 /// phases after the heal then decide whether it is.
 const BARREN_EPISODES_MAX: u32 = 12;
@@ -62,7 +58,7 @@ impl Conductor<'_> {
         live.run.progress.set_total(simulation.episodes.0.len());
         live.run.recovery().note_fault(ALL_EPISODES);
 
-        Request::SetHarnessGrain(HARNESS_GRAIN).send()?;
+        Request::SetCoarseTimers(true).send()?;
         let network = block_in_place(|| self.running.take_network())?;
         let world = SimulatedCluster::new(&self.plan, Arc::clone(&live), network)?;
         let cast = world.faults.cast();
@@ -72,7 +68,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Heal);
         let mut world = block_in_place(|| player.finish());
-        Request::SetHarnessGrain(Duration::ZERO).send()?;
+        Request::SetCoarseTimers(false).send()?;
         self.save_episodes(&played, &world)?;
         if let Some(error) = world.failure.take() {
             return Err(error);

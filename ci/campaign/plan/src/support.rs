@@ -26,7 +26,7 @@ use super::types::List;
 ///
 /// 1. The nodes cannot crash on request, or have no files to damage.
 /// 2. The manifest lacks a command for the fault.
-/// 3. This host cannot inject it, as with a clock fault for a Go program.
+/// 3. This host cannot inject it, as with a clock fault for a program with musl.
 /// 4. The system lacks a capability, such as changing its members.
 /// 5. A service cannot switch to the version of an upgrade.
 pub fn check_faults(

@@ -136,6 +136,13 @@ impl SystemInfo {
         {
             return Some(why);
         }
+        // In containers, that library is the only way.
+        #[cfg(unix)]
+        if kind == FaultKind::Clock && self.containers.is_some() {
+            let programs = self.program_files();
+            let why = (programs.iter()).find_map(|it| tribunal_nemesis::clock::why_no_preload(it));
+            return why.or_else(|| kind.lacking(&[]));
+        }
         kind.lacking(&self.program_files())
     }
 

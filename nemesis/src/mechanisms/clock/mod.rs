@@ -15,6 +15,7 @@
 //! | `preload.rs` | the library; `build.rs` compiles it separately from this crate |
 //! | `page.rs` | the layout of the page |
 //! | `preload_support.rs` | detects programs that do not load the library |
+//! | `follower.rs` | gives the page to such programs in another way |
 //!
 //! The clock can *jump* by a fixed offset, *drift* at a wrong rate, or *strobe*, which switches an
 //! offset on and off every 20 ms. Monotonic clocks are untouched.
@@ -32,12 +33,18 @@ use nix::time::{ClockId, clock_gettime};
 
 use crate::vocabulary::ClockChange;
 
-// Some constants of the page are used only by the preloaded library.
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    path = "no_follower.rs"
+)]
+mod follower;
+// Some items of the page are used only by the preloaded library.
 #[allow(dead_code)]
-mod page;
+pub(super) mod page;
 mod preload_support;
 
-use preload_support::why_no_preload;
+use preload_support::find_obstacle;
+pub use preload_support::why_no_preload;
 
 /// The library; empty if it could not be built.
 static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));
@@ -57,6 +64,8 @@ pub struct FakeClock {
     /// The file that the node's processes map as their page, and the harness's handle on it.
     page_path: PathBuf,
     page: File,
+    /// True if the node is traced while it starts.
+    follows_node: bool,
 }
 
 /// The counts of how often the processes of a node have read the time.
@@ -113,11 +122,19 @@ impl FakeClock {
             library,
             page_path,
             page,
+            follows_node: false,
         })
     }
 
+    /// Makes this clock reach static programs and those in Go too, if this host allows that. It
+    /// does not work through the runtime of a container.
+    pub fn for_all_programs(mut self) -> FakeClock {
+        self.follows_node = follower::is_possible();
+        self
+    }
+
     /// Gives this clock to a command and to all processes that it starts.
-    pub fn give_to(&self, command: &mut Command) {
+    pub fn give_to(&self, command: &mut Command) -> io::Result<()> {
         // Keep the libraries that are already preloaded. The command's own setting overrides the
         // inherited one.
         let of_command = command.get_envs().find(|(name, _)| *name == PRELOAD);
@@ -131,6 +148,10 @@ impl FakeClock {
         command
             .env(PRELOAD, libraries)
             .env(PAGE_VARIABLE, &self.page_path);
+        if self.follows_node {
+            follower::follow(command, &self.page_path)?;
+        }
+        Ok(())
     }
 
     /// Changes the clock, or makes it correct again.
@@ -203,7 +224,14 @@ impl Drop for FakeClock {
 /// Returns why the clocks of these programs cannot be changed, or `None` if they can.
 pub fn lacking(programs: &[PathBuf]) -> Option<String> {
     // One of the programs may be of a kind that does not load the library.
-    let problem_of_program = programs.iter().find_map(|program| why_no_preload(program));
+    let problem_of_program = programs.iter().find_map(|program| {
+        let obstacle = find_obstacle(program)?;
+        let why = obstacle.describe(program);
+        if !obstacle.yields_to_page() {
+            return Some(why);
+        }
+        (!follower::is_possible()).then(|| format!("{why}; such programs need ptrace and x86-64"))
+    });
 
     // Or the library may not work on this host at all. One test of that is enough.
     static PROBLEM_OF_HOST: OnceLock<Option<String>> = OnceLock::new();
@@ -222,10 +250,10 @@ pub fn lacking(programs: &[PathBuf]) -> Option<String> {
 fn test_with_date(folder: &Path) -> Result<(), String> {
     let clock = FakeClock::new(folder)?;
     let mut date = Command::new("date");
-    clock.give_to(&mut date);
     let hour = ClockChange::Jump(3_600_000);
     let result = clock
-        .set(Some(hour))
+        .give_to(&mut date)
+        .and_then(|()| clock.set(Some(hour)))
         .and_then(|()| date.stdout(Stdio::null()).stderr(Stdio::piped()).output())
         .and_then(|output| Ok((clock.seen()?.moved, output)));
     match result {
@@ -257,7 +285,7 @@ mod tests {
     fn ahead(clock: &FakeClock, change: Option<&str>) -> f64 {
         clock.set(change.map(|it| it.parse().unwrap())).unwrap();
         let mut date = Command::new("date");
-        clock.give_to(&mut date);
+        clock.give_to(&mut date).unwrap();
         let said = date.arg("+%s.%N").output().unwrap();
         let said: f64 = String::from_utf8(said.stdout)
             .unwrap()
@@ -285,6 +313,42 @@ mod tests {
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
     }
 
+    /// A copy of `date` passes for a Go program, and a script starts it.
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn a_program_in_go_reads_the_time_that_the_clock_is_set_to() {
+        let folder = tempfile::tempdir().unwrap();
+        let clock = FakeClock::new(folder.path()).unwrap().for_all_programs();
+        let prepare = r#"cp "$(command -v date)" date; truncate -s %16 date
+            printf '\377 Go buildinf:\10\2' >> date"#;
+        let shell = |script: &str| {
+            let mut shell = Command::new("sh");
+            shell.args(["-ec", script]).current_dir(folder.path());
+            shell
+        };
+        assert!(shell(prepare).status().unwrap().success());
+
+        let hours_ahead = |change: Option<&str>, script: &str| {
+            clock.set(change.map(|it| it.parse().unwrap())).unwrap();
+            let mut shell = shell(script);
+            clock.give_to(&mut shell).unwrap();
+            // `output` would take the stops of the traced shell for its exit.
+            let mut shell = shell.stdout(Stdio::piped()).spawn().unwrap();
+            let said = io::read_to_string(shell.stdout.take().unwrap()).unwrap();
+            shell.wait().unwrap();
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+            ((said.trim().parse::<f64>().unwrap() - now.as_secs_f64()) / 3600.0).round()
+        };
+        let without_library = "unset LD_PRELOAD; (./date +%s); true";
+        assert_eq!(hours_ahead(None, without_library), 0.0);
+        assert_eq!(clock.seen().unwrap().moved, 0);
+        assert_eq!(hours_ahead(Some("jump +2h"), without_library), 2.0);
+        assert!(clock.seen().unwrap().moved > 0);
+        assert_eq!(hours_ahead(Some("drift +50%"), without_library), 0.0);
+        // The library does not shift the time a second time.
+        assert_eq!(hours_ahead(Some("jump -1h"), "exec ./date +%s"), -1.0);
+    }
+
     /// Waits on a futex until a time of day, as C++ does for a `future`.
     fn wait_until(at: nix::libc::timespec) {
         const BY_TIME_OF_DAY: i32 = nix::libc::FUTEX_WAIT_BITSET | nix::libc::FUTEX_CLOCK_REALTIME;
@@ -308,7 +372,7 @@ mod tests {
         let clock = FakeClock::new(folder.path()).unwrap();
         clock.set(Some("jump +1h".parse().unwrap())).unwrap();
         let mut again = Command::new(std::env::current_exe().unwrap());
-        clock.give_to(&mut again);
+        clock.give_to(&mut again).unwrap();
         again.args(["a_wait_until_a_time_of_day", "--quiet"]);
         let mut again = again.stdout(Stdio::null()).spawn().unwrap();
         let began = std::time::Instant::now();

@@ -12,6 +12,13 @@ pub const SWAY: usize = 3;
 /// The monotonic time at which the change began.
 pub const SINCE: usize = 4;
 
+/// In virtual time, the time itself.
+pub const NOW: usize = 5;
+/// The time by which each read advances [`NOW`], so that a loop on the clock ends.
+pub const READ_TIME: usize = 6;
+/// The clocks that are based on [`NOW`], as bits by their ids. All others are based on the kernel's.
+pub const VIRTUAL_CLOCKS: usize = 7;
+
 /// The start of the processes' counters, which take three words each.
 pub const READERS: usize = 8;
 /// The process id, within the three words of a process.

@@ -215,13 +215,14 @@ fn read_true_time(clock: c_int, time: *mut Timespec) -> c_int {
     type Read = extern "C" fn(c_int, *mut Timespec) -> c_int;
     match CLOCK_GETTIME.found() {
         Some(_) => real!(CLOCK_GETTIME(clock, time): Read),
-        // The real function is not known yet, and a look-up from here could recurse. Ask the
-        // kernel.
-        None => raw_syscall(
-            SYS_CLOCK_GETTIME,
-            [clock.into(), time as c_long, 0, 0, 0, 0],
-        ) as c_int,
+        // The real function is not known yet, and a look-up from here could recurse.
+        None => ask_kernel_for_time(clock, time),
     }
+}
+
+fn ask_kernel_for_time(clock: c_int, time: *mut Timespec) -> c_int {
+    let arguments = [clock.into(), time as c_long, 0, 0, 0, 0];
+    raw_syscall(SYS_CLOCK_GETTIME, arguments) as c_int
 }
 
 /// Makes a system call without the C library. A negative result is an error.
@@ -323,6 +324,10 @@ fn read_shifted_time(clock: c_int, time: &mut Timespec) -> c_int {
     let words = PAGE.load(Relaxed);
     if result == 0 && !words.is_null() {
         let ahead = ahead(words);
+        if ahead != 0 {
+            // In a Go program with parts in C, the C library has shifted the time already.
+            ask_kernel_for_time(clock, time);
+        }
         *time = add_nanos(*time, ahead);
         count_read(words, ahead != 0);
     }

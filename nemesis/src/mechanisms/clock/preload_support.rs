@@ -13,24 +13,50 @@ const GO_HEADER_NAME: &[u8] = b" Go buildinf:";
 /// `PT_INTERP`, the type of the segment that names the loader.
 const INTERPRETER: u32 = 3;
 
-/// Returns why a program's clock cannot be changed, as far as its file shows.
-pub(super) fn why_no_preload(program: &Path) -> Option<String> {
-    let name = program.file_name().unwrap_or_default().to_string_lossy();
+/// The reason why the library cannot change the clock of a program.
+#[derive(Clone, Copy)]
+pub(super) enum Obstacle {
+    Static,
+    Musl,
+    Go,
+    Privileges,
+}
+
+impl Obstacle {
+    /// Returns whether the `follower` can change the clock instead. musl refuses to start a program
+    /// with the library, and a traced program gets no privileges.
+    pub fn yields_to_page(self) -> bool {
+        matches!(self, Obstacle::Static | Obstacle::Go)
+    }
+
+    pub fn describe(self, program: &Path) -> String {
+        let name = program.file_name().unwrap_or_default().to_string_lossy();
+        let why = match self {
+            Obstacle::Static => "is linked statically, so it loads no library",
+            Obstacle::Musl => "uses a different C library from tribunal",
+            Obstacle::Go => "is written in Go, which gets the time directly from the kernel",
+            Obstacle::Privileges => "has privileges of its own, so it loads no library of others",
+        };
+        format!("{name} {why} ({})", program.display())
+    }
+}
+
+/// Returns why the library cannot change a program's clock, as far as its file shows.
+pub fn why_no_preload(program: &Path) -> Option<String> {
+    Some(find_obstacle(program)?.describe(program))
+}
+
+pub(super) fn find_obstacle(program: &Path) -> Option<Obstacle> {
     // The header is aligned to 16 bytes.
     let is_by_go = |bytes: Vec<u8>| bytes.chunks(16).any(is_go_header);
     // Missing or unreadable files are reported elsewhere.
-    let why = match find_loader(program).ok()? {
-        None => "is linked statically, so it loads no library",
-        Some(loader) if loader.contains("musl") => "uses a different C library from tribunal",
-        Some(_) if fs::read(program).is_ok_and(is_by_go) => {
-            "is written in Go, which gets the time directly from the kernel"
-        }
-        Some(_) if has_privileges(program) => {
-            "has privileges of its own, so it loads no library of others"
-        }
-        Some(_) => return None,
-    };
-    Some(format!("{name} {why} ({})", program.display()))
+    match find_loader(program).ok()? {
+        _ if has_privileges(program) => Some(Obstacle::Privileges),
+        None => Some(Obstacle::Static),
+        Some(loader) if loader.contains("musl") => Some(Obstacle::Musl),
+        Some(_) if fs::read(program).is_ok_and(is_by_go) => Some(Obstacle::Go),
+        Some(_) => None,
+    }
 }
 
 /// Returns whether 16 bytes are the header of Go's build information. The name proves nothing by

@@ -113,7 +113,7 @@ fn spawn(
         // all its children.
         .process_group(0);
     if let Some(clock) = &setup.clock {
-        clock.give_to(&mut builder);
+        clock.give_to(&mut builder)?;
     }
     // For disk faults, the harness intercepts the node's file calls. That can make a call fail with
     // `EINTR`, so preload a library that repeats such calls.

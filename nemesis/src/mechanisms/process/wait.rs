@@ -61,9 +61,11 @@ fn waitid(child: Pid, options: c_int) -> Result<Option<WaitEvent>, Errno> {
         Errno::result(libc::waitid(libc::P_PID, child, &mut info, options))?;
         (info.si_code, info.si_pid(), info.si_status())
     };
-    // With `WNOHANG`, a pid of 0 means that there was no report.
-    Ok((pid != 0).then_some(match code {
-        libc::CLD_STOPPED | libc::CLD_TRAPPED => WaitEvent::Stopped,
+    // With `WNOHANG`, a pid of 0 means that there was no report. A trap is for the thread that gives
+    // a starting node its clock.
+    let is_change = pid != 0 && code != libc::CLD_TRAPPED;
+    Ok(is_change.then_some(match code {
+        libc::CLD_STOPPED => WaitEvent::Stopped,
         libc::CLD_CONTINUED => WaitEvent::Continued,
         // macOS returns more than the usual eight bits.
         libc::CLD_EXITED => WaitEvent::Ended(Exit::Code(status & 0xff)),

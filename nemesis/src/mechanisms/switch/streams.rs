@@ -42,6 +42,10 @@ const DATAGRAMS_MAX: usize = 64;
 /// whole turn before that. Linux allows 32,767.
 const DEVICE_QUEUE: u32 = 30_000;
 
+/// The fewest bytes that can fill the buffer of a socket, whose thread then waits for their
+/// acknowledgement.
+const FULL_BUFFER: usize = 4096;
+
 /// The settings of TCP that would otherwise let real time decide how data is split (`man 7 tcp`,
 /// and ip-sysctl.rst of Linux).
 const TCP_SETTINGS: [(&str, &str); 7] = [
@@ -88,8 +92,8 @@ pub struct HeldStream {
 pub struct Rest {
     /// True if a node has reached its [`Stall`](virtual_time::Stall).
     pub has_stalled: bool,
-    /// True if the network has answered packets. That may have woken threads, such as one that
-    /// opens a connection. Kernels also send packets in real time, so this must decide nothing else.
+    /// True if the network has answered packets in a way that may have woken threads, such as one
+    /// that opens a connection.
     pub has_answered: bool,
 }
 
@@ -237,21 +241,21 @@ impl StreamNetwork {
         })
     }
 
-    /// Answers packets until the kernels have no more. Returns whether there were any.
+    /// Answers packets until the kernels have no more. Returns whether that may have woken threads.
     fn collect(&mut self, fabric: &SwitchFabric, devices: &mut [PollFd<'_>]) -> io::Result<bool> {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let mut has_answered = false;
+        let (waking_before, mut bytes) = (self.outbox.waking, 0);
         while poll(devices, PollTimeout::ZERO)? > 0 {
             let ports = fabric.ports.iter().zip(&*devices);
             for ((node, port), _) in ports.filter(|(_, device)| device.any() == Some(true)) {
                 while let Some(size) = port.read(&mut buffer) {
                     self.receive(*node, &buffer[..size]);
-                    has_answered = true;
+                    bytes += size;
                 }
             }
         }
         self.buffer = buffer;
-        Ok(has_answered)
+        Ok(self.outbox.waking > waking_before || bytes >= FULL_BUFFER)
     }
 
     fn receive(&mut self, from: Node, packet: &[u8]) {
@@ -313,10 +317,11 @@ impl StreamNetwork {
                 }
                 self.open(Link { from, to }, &header);
             }
-            _ => self
-                .outbox
-                .packets
-                .extend(segment.reset(packet).map(|reset| (from, reset))),
+            _ => {
+                let reset = segment.reset(packet).map(|reset| (from, reset));
+                self.outbox.packets.extend(reset);
+                self.outbox.waking += 1;
+            }
         }
         self.write_packets();
     }

@@ -7,22 +7,31 @@
 //! ```text
 //!   vDSO ── jumps to ──> code │ words <── writes ── tracer
 //! ```
+//!
+//! The words are those of [`page`]. In real time, they are the page of the node's fake clock.
 
 use std::arch::global_asm;
 use std::ffi::CStr;
 use std::fs::{self, File};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
-use nix::libc::{self, c_int, c_void};
+use nix::libc::{self, c_int, c_long, c_void};
 
 use super::tracee::Tracee;
+use crate::clock::page;
 
 pub const SECOND: i64 = 1_000_000_000;
 
-const PAGE_SIZE: usize = 4096;
+const PAGE_SIZE: usize = page::BYTES;
+
+/// The offset in the first page from which no code comes.
+const CODE_MAX: u64 = 1024;
 
 /// The clocks that show the time of day, as bits by their ids.
 pub const WALL_CLOCKS: i64 = 1 << libc::CLOCK_REALTIME
@@ -40,21 +49,6 @@ pub const STEADY_CLOCKS: i64 = 1 << libc::CLOCK_MONOTONIC
 /// Returns whether the clock with this id is among `clocks`.
 pub fn is_among(clock: c_int, clocks: i64) -> bool {
     (0..i64::BITS as c_int).contains(&clock) && clocks >> clock & 1 == 1
-}
-
-/// The second page. All times are in nanoseconds.
-#[repr(C)]
-pub struct Words {
-    /// The virtual time.
-    pub now: AtomicI64,
-    /// The time by which each read advances `now`, so that a loop on the clock ends.
-    pub read_time: AtomicI64,
-    /// The difference between the `WALL_CLOCKS` and the time on which they are based.
-    pub wall_offset: AtomicI64,
-    /// The clocks that are based on `now`. All others are based on the kernel's.
-    pub virtual_clocks: AtomicI64,
-    /// The number of reads of the `WALL_CLOCKS`.
-    pub wall_reads: AtomicI64,
 }
 
 // The code is copied, so it refers to nothing outside itself. It uses only registers that a caller
@@ -80,28 +74,64 @@ global_asm!(
     "cmp edi, 63",
     "ja 23f",
     "mov edi, edi",
-    "mov rax, [r8 + 24]",
+    "mov rax, [r8 + 8 * {VIRTUAL_CLOCKS}]",
     "bt rax, rdi",
     "jc 21f",
     "mov eax, {WALL_CLOCKS}",
     "bt rax, rdi",
     "jnc 23f",
-    // A real time of day, which may be shifted.
+    // A real time of day. First work out its offset in `rdx`, as `page::ahead` does.
+    "25: mov r10, [r8 + 8 * {VERSION}]",
+    "mov rdx, [r8 + 8 * {GAIN}]",
+    "or rdx, [r8 + 8 * {SWAY}]",
+    "jz 26f",
+    "push rdi",
+    "mov edi, {CLOCK_MONOTONIC}",
+    "mov eax, {CLOCK_GETTIME}",
+    "syscall",
+    "pop rdi",
+    "imul r11, [rsi], {SECOND}",
+    "add r11, [rsi + 8]",
+    "sub r11, [r8 + 8 * {SINCE}]",
+    "mov rax, r11",
+    "imul qword ptr [r8 + 8 * {GAIN}]",
+    "mov ecx, 1000000",
+    "idiv rcx",
+    "xchg rax, r11",
+    "cqo",
+    "mov ecx, {BEAT_NS}",
+    "idiv rcx",
+    "mov rdx, r11",
+    "test al, 1",
+    "jnz 26f",
+    "add rdx, [r8 + 8 * {SWAY}]",
+    "26: add rdx, [r8 + 8 * {AHEAD}]",
+    // Try again if the harness has been writing.
+    "test r10, 1",
+    "jnz 25b",
+    "cmp r10, [r8 + 8 * {VERSION}]",
+    "jne 25b",
+    // Add the offset, and count the read in the first slot.
     "mov eax, {CLOCK_GETTIME}",
     "syscall",
     "test rax, rax",
     "jnz 24f",
     "imul rax, [rsi], {SECOND}",
     "add rax, [rsi + 8]",
-    "jmp 25f",
+    "lock inc qword ptr [r8 + 8 * {READS}]",
+    "test rdx, rdx",
+    "jz 22f",
+    "add rax, rdx",
+    "lock inc qword ptr [r8 + 8 * {SKEWED}]",
+    "jmp 22f",
     // A virtual time.
-    "21: mov rax, [r8 + 8]",
-    "lock xadd [r8], rax",
+    "21: mov rax, [r8 + 8 * {READ_TIME}]",
+    "lock xadd [r8 + 8 * {NOW}], rax",
     "mov ecx, {WALL_CLOCKS}",
     "bt rcx, rdi",
     "jnc 22f",
-    "25: add rax, [r8 + 16]",
-    "lock inc qword ptr [r8 + 32]",
+    "add rax, [r8 + 8 * {AHEAD}]",
+    // Split the nanoseconds in `rax`.
     "22: xor edx, edx",
     "mov ecx, {SECOND}",
     "div rcx",
@@ -150,6 +180,18 @@ global_asm!(
     WALL_CLOCKS = const WALL_CLOCKS,
     ENOSYS = const libc::ENOSYS,
     CLOCK_GETTIME = const libc::SYS_clock_gettime,
+    CLOCK_MONOTONIC = const libc::CLOCK_MONOTONIC,
+    VERSION = const page::VERSION,
+    AHEAD = const page::AHEAD,
+    GAIN = const page::GAIN,
+    SWAY = const page::SWAY,
+    SINCE = const page::SINCE,
+    NOW = const page::NOW,
+    READ_TIME = const page::READ_TIME,
+    VIRTUAL_CLOCKS = const page::VIRTUAL_CLOCKS,
+    READS = const page::READERS + page::READS,
+    SKEWED = const page::READERS + page::SKEWED,
+    BEAT_NS = const page::BEAT_NS,
 );
 
 unsafe extern "C" {
@@ -185,13 +227,26 @@ pub fn is_possible() -> bool {
     OFFSETS[0].is_some()
 }
 
+/// Makes this process read its own clocks by system calls, and so without `rdtsc`. It must have no
+/// other threads.
+pub fn make_own_clock_ask_kernel() -> io::Result<()> {
+    // `mov eax, SYS_clock_gettime`, `syscall` and `ret`.
+    const CODE: [u8; 8] = [0xb8, libc::SYS_clock_gettime as u8, 0, 0, 0, 0x0f, 0x05, 0xc3];
+    let offset = OFFSETS[0].ok_or(io::ErrorKind::NotFound)?;
+    // SAFETY: the call takes a number.
+    let vdso = unsafe { libc::getauxval(libc::AT_SYSINFO_EHDR) };
+    let memory = File::options().write(true).open("/proc/self/mem")?;
+    memory.write_all_at(&CODE, vdso + offset)
+}
+
 /// The tracer's view of the pages of a process. A forked process shares its parent's.
 pub struct ClockPage(NonNull<c_void>);
 
 impl ClockPage {
-    /// Installs the clock in a process that has stopped at its exec. Returns `None` if that fails,
-    /// as it does for a program of 32 bits.
-    pub fn install(process: Tracee) -> Option<ClockPage> {
+    /// Installs the clock in a process that has stopped at its exec. With the file of a fake clock,
+    /// the process takes its words from that instead. Returns `None` if that fails, as it does for a
+    /// program of 32 bits.
+    pub fn install(process: Tracee, words: Option<&Path>) -> Option<ClockPage> {
         // The code segment of programs of 64 bits (`__USER_CS`).
         const LONG_MODE: u64 = 0x33;
         process.run_to_call_edge()?;
@@ -200,28 +255,43 @@ impl ClockPage {
 
         // The first function is about to be replaced, so it has room for the calls.
         let scratch = vdso + OFFSETS[0]?;
+        let original = process.read_bytes(scratch, 8)?;
         let call = |number, arguments: &[u64]| {
             let result = process.inject(registers, scratch, number, arguments)?;
             u64::try_from(result).ok()
         };
-        // The name is empty: the stack has only zeros below its top.
-        let name = registers.0.rsp - 8;
-        let file = call(libc::SYS_memfd_create, &[name, 0])?;
-        let page = ClockPage::create(process.copy_descriptor(file as c_int).ok()?.into())?;
-
-        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
-        let size = 2 * PAGE_SIZE as u64;
-        let mapping = [0, size, protection, libc::MAP_SHARED as u64, file, 0];
-        let code = call(libc::SYS_mmap, &mapping)?;
-        call(libc::SYS_close, &[file])?;
+        let mapped = ClockPage::map(process, registers.0.rsp, &call);
+        if let (Some((_, code)), Some(words)) = (&mapped, words) {
+            replace_words(process, *code, words, &call);
+        }
         process.set_call(registers);
 
+        // Without the pages, the program keeps the true time.
+        let Some((page, code)) = mapped else {
+            process.patch(scratch, &original);
+            return None;
+        };
         for (target, offset) in (code..).step_by(8).zip(*OFFSETS) {
             if let Some(offset) = offset {
                 redirect(process, vdso + offset, target)?;
             }
         }
         Some(page)
+    }
+
+    /// Maps both pages into a process, and returns the address of the code.
+    fn map(process: Tracee, stack_top: u64, call: &Caller<'_>) -> Option<(ClockPage, u64)> {
+        // The name is empty: the stack has only zeros below its top.
+        let file = call(libc::SYS_memfd_create, &[stack_top - 8, 0])?;
+        let copy = process.copy_descriptor(file as c_int).ok();
+        let page = copy.and_then(|copy| ClockPage::create(copy.into()));
+
+        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let size = 2 * PAGE_SIZE as u64;
+        let mapping = [0, size, protection, libc::MAP_SHARED as u64, file, 0];
+        let code = call(libc::SYS_mmap, &mapping);
+        call(libc::SYS_close, &[file]);
+        page.zip(code)
     }
 
     /// Writes the code to an empty file, and maps the page after it.
@@ -255,13 +325,15 @@ impl ClockPage {
         NonNull::new(address).map(ClockPage)
     }
 
-    pub fn words(&self) -> &Words {
+    /// Returns a word by its index in [`page`].
+    pub fn word(&self, index: usize) -> &AtomicI64 {
         // SAFETY: the page is mapped until this is dropped, and any bytes are valid words.
-        unsafe { self.0.cast().as_ref() }
+        let words: &[AtomicI64; PAGE_SIZE / 8] = unsafe { self.0.cast().as_ref() };
+        &words[index]
     }
 
     pub fn now(&self) -> i64 {
-        self.words().now.load(Relaxed)
+        self.word(page::NOW).load(Relaxed)
     }
 }
 
@@ -270,6 +342,30 @@ impl Drop for ClockPage {
         // SAFETY: `create` has mapped this page, and no reference to it is left.
         unsafe { libc::munmap(self.0.as_ptr(), PAGE_SIZE) };
     }
+}
+
+/// Makes a system call in a traced process, and returns its result unless that is an error.
+type Caller<'a> = dyn Fn(c_long, &[u64]) -> Option<u64> + 'a;
+
+/// Maps a file over the page after the `code`. If that fails, the words stay zero, which stands for
+/// the true time.
+fn replace_words(process: Tracee, code: u64, words: &Path, call: &Caller<'_>) -> Option<()> {
+    let path = words.as_os_str().as_bytes();
+    if CODE_MAX as usize + path.len() >= PAGE_SIZE {
+        return None;
+    }
+    process.write_bytes(code + CODE_MAX, path);
+    let file = call(libc::SYS_open, &[code + CODE_MAX, libc::O_RDWR as u64])?;
+
+    let (address, size) = (code + PAGE_SIZE as u64, PAGE_SIZE as u64);
+    let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+    let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
+    call(libc::SYS_mmap, &[address, size, protection, flags, file, 0]);
+    call(libc::SYS_close, &[file]);
+
+    let reader = address + 8 * (page::READERS + page::PID) as u64;
+    process.write_words(reader, [process.0.into()]);
+    Some(())
 }
 
 /// Overwrites the start of a function with a jump. Functions are at least 16 bytes apart.

@@ -21,7 +21,7 @@
 //! [`StreamNetwork`](crate::switch::streams::StreamNetwork), in the harness.
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod clock_page;
+pub(super) mod clock_page;
 mod request;
 #[cfg_attr(
     not(all(target_os = "linux", target_arch = "x86_64")),
@@ -29,7 +29,7 @@ mod request;
 )]
 mod supervisor;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod tracee;
+pub(super) mod tracee;
 
 use std::time::Duration;
 

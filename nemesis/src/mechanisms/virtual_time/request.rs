@@ -37,9 +37,9 @@ pub enum Request {
     SetPaused(Node, bool),
     /// Sets how many nanoseconds the time of day of a node is ahead.
     SetClock(Node, i64),
-    /// Ends the timed waits of the harness only at multiples of this time. Its threads poll logs
-    /// and the like, which would take more processor time than the nodes do.
-    SetHarnessGrain(Duration),
+    /// Makes the timers of threads that poll coarse, or exact again. Polling would otherwise take
+    /// more processor time than the work of the nodes.
+    SetCoarseTimers(bool),
     /// Makes a node hang in a later call on its data folder, or withdraws that and lets the call
     /// continue.
     SetStall(Node, Option<Stall>),
@@ -79,9 +79,6 @@ pub struct Usage {
     pub total_time: Duration,
     /// The real time since the start.
     pub real_time: Duration,
-    /// The first facility without a virtual form that a program has asked for, such as io_uring.
-    /// The program was told that the kernel lacks it.
-    pub denied: Option<String>,
 }
 
 impl Request {

@@ -87,6 +87,28 @@ pub fn take_event() -> Option<(Tracee, Status)> {
     wait(-1, libc::WNOHANG).ok()?
 }
 
+/// Waits until a thread that the calling thread traces has an event, and leaves that to be taken.
+/// Returns `None` if no such thread is left.
+pub fn peek_own_event() -> Option<Tracee> {
+    let event = peek(libc::P_ALL, 0, libc::__WNOTHREAD)?;
+    // SAFETY: the events of children have this field.
+    Some(Tracee(unsafe { event.si_pid() }))
+}
+
+fn peek(kind: libc::idtype_t, id: c_int, flags: c_int) -> Option<libc::siginfo_t> {
+    let flags = flags | libc::WSTOPPED | libc::WEXITED | libc::WNOWAIT | libc::__WALL;
+    let mut event = MaybeUninit::<libc::siginfo_t>::zeroed();
+    // SAFETY: the kernel fills in the structure, for which zeros are valid too.
+    unsafe {
+        while libc::waitid(kind, id as _, event.as_mut_ptr(), flags) != 0 {
+            if Errno::last() != Errno::EINTR {
+                return None;
+            }
+        }
+        Some(event.assume_init())
+    }
+}
+
 fn wait(id: c_int, flags: c_int) -> nix::Result<Option<(Tracee, Status)>> {
     let mut status = 0;
     // SAFETY: the kernel writes one number.
@@ -147,16 +169,24 @@ impl Call {
 }
 
 impl Tracee {
-    /// Begins to trace a process and all its descendants. They are killed when the tracer ends.
-    pub fn seize(self) -> nix::Result<()> {
-        let options = libc::PTRACE_O_TRACECLONE
+    /// Begins to trace a process and the processes that it starts, with further options.
+    pub fn seize(self, options: c_int) -> nix::Result<()> {
+        let options = options
             | libc::PTRACE_O_TRACEFORK
             | libc::PTRACE_O_TRACEVFORK
             | libc::PTRACE_O_TRACEEXEC
-            | libc::PTRACE_O_TRACESECCOMP
-            | libc::PTRACE_O_TRACESYSGOOD
-            | libc::PTRACE_O_EXITKILL;
+            | libc::PTRACE_O_TRACESYSGOOD;
         self.request(libc::PTRACE_SEIZE as _, 0, options as usize)
+    }
+
+    /// Ends the tracing of a stopped thread. It receives the `signal`, unless that is 0.
+    pub fn detach(self, signal: c_int) {
+        let _ = self.request(libc::PTRACE_DETACH as _, 0, signal as usize);
+    }
+
+    /// Lets the parent of a process that has ended learn of that.
+    pub fn pass_on_end(self) {
+        let _ = wait(self.0, libc::WNOHANG);
     }
 
     fn request(self, request: c_long, address: usize, data: usize) -> nix::Result<()> {
@@ -286,30 +316,23 @@ impl Tracee {
     }
 
     /// Runs the thread to the next beginning or end of a call. Returns `None` if the thread ends,
-    /// and leaves that event to be taken.
+    /// and leaves that event to be taken. The thread must have no handlers for signals.
     pub fn run_to_call_edge(self) -> Option<()> {
+        let mut signal = 0;
         loop {
-            self.finish_call();
-            if self.await_stop()? == Stop::CallEnd {
-                return Some(());
-            }
+            self.request(libc::PTRACE_SYSCALL as _, 0, signal as usize)
+                .ok()?;
+            signal = match self.await_stop()? {
+                Stop::CallEnd => return Some(()),
+                Stop::Signal(signal) => signal,
+                _ => 0,
+            };
         }
     }
 
     /// Waits until the thread stops. Returns `None` if it ends, and leaves that event to be taken.
     pub fn await_stop(self) -> Option<Stop> {
-        let flags = libc::WSTOPPED | libc::WEXITED | libc::WNOWAIT | libc::__WALL;
-        let mut info = MaybeUninit::<libc::siginfo_t>::zeroed();
-        // SAFETY: the kernel fills in the structure, for which zeros are valid too.
-        let code = unsafe {
-            while libc::waitid(libc::P_PID, self.0 as _, info.as_mut_ptr(), flags) != 0 {
-                if Errno::last() != Errno::EINTR {
-                    return None;
-                }
-            }
-            info.assume_init().si_code
-        };
-        if code != libc::CLD_TRAPPED {
+        if peek(libc::P_PID, self.0, 0)?.si_code != libc::CLD_TRAPPED {
             return None;
         }
 

@@ -135,10 +135,14 @@ impl ClusterStart<'_> {
 
     /// Returns a fake clock for the node in this folder, if any fault changes a clock.
     pub(super) fn make_clock(&self, directory: &Path) -> anyhow::Result<Option<Arc<FakeClock>>> {
+        let share = |clock: FakeClock| match self.plan.system.info.containers {
+            Some(_) => Arc::new(clock),
+            None => Arc::new(clock.for_all_programs()),
+        };
         if self.may_be_asked_for(FaultScope::Clocks) {
             // Ignore a failure: few users ask for this fault, and its report says if a node has no
             // clock.
-            return Ok(FakeClock::new(directory).ok().map(Arc::new));
+            return Ok(FakeClock::new(directory).ok().map(share));
         }
 
         if !self
@@ -150,7 +154,7 @@ impl ClusterStart<'_> {
             return Ok(None);
         }
         match FakeClock::new(directory) {
-            Ok(clock) => Ok(Some(Arc::new(clock))),
+            Ok(clock) => Ok(Some(share(clock))),
             Err(why) => refuse!("{why}; try another --out"),
         }
     }
@@ -160,7 +164,7 @@ impl ClusterStart<'_> {
         let faults = &self.plan.faults;
         let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
         // `lacking` gives the reason why such faults cannot be injected. That may be this host, or
-        // one of the given programs, as with the clocks of Go. The empty list asks only about the
+        // one of the given programs, as with the clocks of musl. The empty list asks only about the
         // host.
         faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }

@@ -24,6 +24,8 @@ pub struct Outbox {
     pub packets: Vec<(Node, Vec<u8>)>,
     /// The number of chunks that have been sent so far.
     pub chunks: u64,
+    /// The number of segments so far that were more than an acknowledgement.
+    pub waking: u64,
 }
 
 impl Outbox {
@@ -140,6 +142,7 @@ impl End {
             flags,
             window: u16::try_from(room).unwrap_or(u16::MAX),
         };
+        outbox.waking += u64::from(flags != ACK);
         outbox.packets.push((self.node, header.to_packet(data)));
     }
 

@@ -152,11 +152,10 @@ impl Supervisor {
         self.disturb(disturbance);
     }
 
-    /// Tells a thread that the kernel lacks a facility. Most programs then do without.
+    /// Refuses a program that sets up asynchronous I/O, unless it is known to do without.
     fn deny(&mut self, id: Tracee, call: Call, facility: &str) -> Step {
         if !crate::disk::traced::has_fallback(id.0, call.number()) {
-            let denied = format!("{} asks for {facility}", program_name(id));
-            self.denied.get_or_insert(denied);
+            self.refuse(id, facility);
         }
         id.skip(call, -i64::from(ENOSYS));
         CONTINUE

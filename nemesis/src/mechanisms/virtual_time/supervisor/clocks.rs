@@ -15,6 +15,7 @@ use rand_chacha::rand_core::Rng;
 use super::state::{Process, Supervisor, Time};
 use super::turn::{CONTINUE, Step};
 use super::waits::{MICROS, NANOS, from_nanos};
+use crate::clock::page;
 use crate::virtual_time::clock_page::{ClockPage, SECOND, STEADY_CLOCKS, WALL_CLOCKS, is_among};
 use crate::virtual_time::tracee::{Call, Tracee};
 
@@ -36,7 +37,7 @@ impl Supervisor {
         }
         self.now = time;
         for clock in self.processes.values().flat_map(|it| &it.clock) {
-            clock.words().now.fetch_max(time, Relaxed);
+            clock.word(page::NOW).fetch_max(time, Relaxed);
         }
     }
 
@@ -46,21 +47,17 @@ impl Supervisor {
         let Process { group, clock, .. } = self.process_of(id);
         let (group, clock) = (*group, clock.clone()?);
 
-        let words = clock.words();
-        words.now.fetch_max(self.now, Relaxed);
-        if is_harness {
+        let (read_time, ahead, clocks) = if is_harness {
             // The harness takes no time, so that its work on logs and files cannot change a seed.
             // Its time of day is real, like the times of files and its limit of real time.
-            words.read_time.store(0, Relaxed);
-            words.wall_offset.store(0, Relaxed);
-            words.virtual_clocks.store(STEADY_CLOCKS, Relaxed);
+            (0, 0, STEADY_CLOCKS)
         } else {
-            words.read_time.store(READ_TIME, Relaxed);
-            words.wall_offset.store(self.wall_offset(group), Relaxed);
-            words
-                .virtual_clocks
-                .store(STEADY_CLOCKS | WALL_CLOCKS, Relaxed);
-        }
+            (READ_TIME, self.wall_offset(group), STEADY_CLOCKS | WALL_CLOCKS)
+        };
+        clock.word(page::NOW).fetch_max(self.now, Relaxed);
+        clock.word(page::READ_TIME).store(read_time, Relaxed);
+        clock.word(page::AHEAD).store(ahead, Relaxed);
+        clock.word(page::VIRTUAL_CLOCKS).store(clocks, Relaxed);
         Some(clock)
     }
 

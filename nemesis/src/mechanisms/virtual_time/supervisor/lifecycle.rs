@@ -68,7 +68,7 @@ impl Supervisor {
 
     /// Gives a new program its clock and its luck.
     pub fn handle_exec(&mut self, id: Tracee) -> Step {
-        let Some(clock) = ClockPage::install(id) else {
+        let Some(clock) = ClockPage::install(id, None) else {
             if id.call().is_some() {
                 self.refuse(
                     id,

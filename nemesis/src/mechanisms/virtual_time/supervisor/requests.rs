@@ -47,7 +47,7 @@ impl Supervisor {
             }
             Request::SetPaused(node, is_paused) => self.group(node).is_paused = is_paused,
             Request::SetClock(node, error) => self.group(node).clock_error = error,
-            Request::SetHarnessGrain(grain) => self.harness_grain = grain.as_nanos() as Time,
+            Request::SetCoarseTimers(are_coarse) => self.has_coarse_timers = are_coarse,
             Request::SetStall(node, stall) => self.set_stall(node, stall),
             Request::CutPower(node) => self.tear_stalled_write(node),
             Request::LosePower(node) => {
@@ -61,7 +61,6 @@ impl Supervisor {
                     supervisor_time: own_time,
                     total_time: own_time + self.harness_time().unwrap_or_default(),
                     real_time: self.began.elapsed(),
-                    denied: self.denied.clone(),
                 };
                 return serde_json::to_vec(&usage).ok();
             }

@@ -79,7 +79,10 @@ impl Supervisor {
             return;
         }
         match self.next_deadline() {
-            Some(deadline) => self.set_time(deadline),
+            Some(deadline) => {
+                self.set_time(deadline);
+                self.end_due_waits();
+            }
             // Only the world outside can wake a thread now.
             None => {
                 sleep(IDLE_POLL_INTERVAL);

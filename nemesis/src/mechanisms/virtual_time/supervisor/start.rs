@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc::{self, c_int};
 use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
+use nix::sys::personality::{self, Persona};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, kill, sigaction};
 use nix::sys::wait::waitpid;
@@ -48,7 +49,7 @@ fn try_tracing() -> nix::Result<()> {
 
     let tracee = Tracee(child.as_raw());
     let number = std::os::fd::AsRawFd::as_raw_fd(&gate);
-    let result = tracee.seize().and_then(|()| tracee.copy_descriptor(number));
+    let result = tracee.seize(0).and_then(|()| tracee.copy_descriptor(number));
     kill(child, Signal::SIGKILL)?;
     waitpid(child, None)?;
     result.map(drop)
@@ -83,11 +84,17 @@ pub fn supervise(mut command: Command, origin: Origin) -> io::Result<i32> {
     };
 
     let root = Tracee(child.as_raw());
-    if let Err(error) = root.seize() {
+    // All threads are traced too, and are killed when this process ends.
+    let options = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACESECCOMP | libc::PTRACE_O_EXITKILL;
+    if let Err(error) = root.seize(options) {
         kill(child, Signal::SIGKILL)?;
         return Err(error.into());
     }
     prepare_supervisor()?;
+    // A switch between two threads takes a quarter longer if only one of them may use `rdtsc`.
+    if clock_page::make_own_clock_ask_kernel().is_ok() {
+        forbid_rdtsc()?;
+    }
     drop(open);
 
     // Until its exec, the child counts as a thread that something outside will wake.
@@ -106,14 +113,16 @@ fn await_gate(gate: &OwnedFd) {
 
 /// Prepares the traced child. Its descendants inherit all of this.
 fn enter(filter: &CallFilter) -> io::Result<()> {
-    // SAFETY: both calls take numbers.
-    unsafe {
-        // Many programs hash by address. A container may forbid this call, and seeds then repeat
-        // less well.
-        libc::personality(libc::ADDR_NO_RANDOMIZE as _);
-        Errno::result(libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))?;
-    }
+    // Many programs hash by address. A container may forbid this call, and seeds then repeat less
+    // well.
+    let _ = personality::set(Persona::ADDR_NO_RANDOMIZE);
+    forbid_rdtsc()?;
     Ok(filter.install()?)
+}
+
+fn forbid_rdtsc() -> nix::Result<()> {
+    // SAFETY: the call takes numbers.
+    Errno::result(unsafe { libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV) }).map(drop)
 }
 
 extern "C" fn note_signal(signal: c_int) {

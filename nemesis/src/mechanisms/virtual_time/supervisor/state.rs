@@ -47,12 +47,10 @@ pub struct Supervisor {
     pub early_events: Vec<(Tracee, Status)>,
     /// The changes that may have woken threads in the kernel, since the last look at them.
     pub disturbance: Disturbance,
-    /// See `Request::SetHarnessGrain`.
-    pub harness_grain: Time,
+    /// See `Request::SetCoarseTimers`.
+    pub has_coarse_timers: bool,
     /// True if a node has reached its stall, and the harness has not learnt of that yet.
     pub has_new_stall: bool,
-    /// See `Usage::denied`.
-    pub denied: Option<String>,
     /// The reason why the simulation cannot continue, if it cannot.
     pub refusal: Option<String>,
     /// The rate of the processor's time stamp counter.
@@ -162,9 +160,8 @@ impl Supervisor {
             groups: groups.collect(),
             early_events: Vec::new(),
             disturbance: Disturbance::None,
-            harness_grain: 1,
+            has_coarse_timers: false,
             has_new_stall: false,
-            denied: None,
             refusal: None,
             ticks_per_10ns,
         }

@@ -7,10 +7,19 @@ use nix::libc::*;
 
 use super::descriptors::Interest;
 use super::schedule::{GRAIN, round_up};
-use super::state::{Resume, State, Supervisor, Time};
+use super::state::{HARNESS, Resume, State, Supervisor, Time};
 use super::turn::{CONTINUE, Step};
 use crate::virtual_time::clock_page::{SECOND, STEADY_CLOCKS, WALL_CLOCKS, is_among};
 use crate::virtual_time::tracee::{Call, Tracee};
+
+/// The precision of the harness's coarse timers. Its threads poll logs and the like.
+const HARNESS_GRAIN: Time = SECOND / 5;
+
+/// A *nap* is a sleep that is too short for measuring time, like those of Go's monitor thread.
+const NAP_MAX: Time = SECOND / 2_000;
+
+/// The precision of coarse naps, which is like that of a kernel without high-resolution timers.
+const NAP_GRAIN: Time = SECOND / 25;
 
 /// A call that waits.
 pub struct Wait {
@@ -251,16 +260,23 @@ impl Supervisor {
         let interrupted = self.thread(id).interrupted.take();
         wait.deadline = Some(match interrupted {
             Some((address, deadline)) if address == call.0.rip => deadline,
-            _ => self.round_deadline(id, deadline),
+            _ => round_up(deadline, self.grain_of(id, &wait.condition, deadline)),
         });
         Some(wait)
     }
 
-    fn round_deadline(&mut self, id: Tracee, deadline: Time) -> Time {
-        if self.is_harness(id) {
-            return round_up(deadline, self.harness_grain.max(GRAIN));
+    /// Returns the time of which the end of a wait is a multiple.
+    fn grain_of(&mut self, id: Tracee, condition: &Condition, deadline: Time) -> Time {
+        let is_nap = matches!(condition, Condition::Time) && deadline - self.now < NAP_MAX;
+        if !self.has_coarse_timers {
+            GRAIN
+        } else if self.is_harness(id) {
+            HARNESS_GRAIN
+        } else if is_nap && self.thread(id).group != HARNESS {
+            NAP_GRAIN
+        } else {
+            GRAIN
         }
-        round_up(deadline, GRAIN)
     }
 
     /// Handles `nanosleep` and `clock_nanosleep`.
