@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use serde::Serialize;
-use tribunal_campaign::{check_platform, lacking_addresses, lacking_user};
+use tribunal_campaign::{check_platform, lacking_addresses, lacking_user, lacking_virtual_time};
 use tribunal_containers::tools::{self, ComposeProgram};
 use tribunal_nemesis::FaultScope;
 use tribunal_nemesis::netns::{self, Kind};
@@ -16,6 +16,7 @@ const PROXY: &str = "--net proxy: nodes reach each other through proxies";
 const CLOCK: &str = "--faults clock: every node gets a clock of its own";
 const DISK: &str =
     "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
+const VIRTUAL: &str = "simulate system.toml: any program runs in virtual time";
 const COMPOSE: &str = "run compose.yaml: the services of a Compose file run as nodes";
 
 /// One feature, and whether this host supports it.
@@ -40,6 +41,7 @@ pub fn run(format: OutputFormat) -> anyhow::Result<Conclusion> {
         diagnostic("proxy", PROXY, platform),
         diagnostic("clock", CLOCK, FaultScope::Clocks.lacking(&[])),
         diagnostic("disk", DISK, FaultScope::Disks.lacking(&[])),
+        diagnostic("virtual", VIRTUAL, lacking_virtual_time()),
         diagnostic("compose", COMPOSE, lacking_for_compose()),
     ];
     items.extend(probe_addresses().into_iter().chain(probe_user()));

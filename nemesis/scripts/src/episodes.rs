@@ -13,6 +13,7 @@
 //! | `recipe` | the kinds of episode, and the numbers that each draws |
 //! | `player` | plays episodes, and holds what lasts from one to the next |
 //! | `walk`, `load` | a step of cuts; a step of plain load that ends in a crash |
+//! | `takeover` | a step with one long cut, for deposed leaders and leases |
 //! | `audit`, `failover` | the reads at the end; the measurement at the start |
 //! | `links`, `calls` | the streams that may deliver; the calls of clients |
 
@@ -24,6 +25,7 @@ mod list;
 mod load;
 mod player;
 mod recipe;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod walk;

@@ -336,8 +336,10 @@ fn default_limits(
     if workload.has_only_tests() {
         return test_limits(&system.info, &options.test);
     }
+    // Episodes leave most clients idle, but need a free one while the calls of others hang.
+    let per_node = if options.episodes.is_some() { 6 } else { 2 };
     ClientLimits {
-        concurrency: (2 * u16::from(system.client_nodes())).max(CLIENTS_MIN),
+        concurrency: (per_node * u16::from(system.client_nodes())).max(CLIENTS_MIN),
         timeout: DEFAULT_TIMEOUT,
     }
 }

@@ -1,6 +1,7 @@
 //! The features of a platform that can start nodes.
 
 pub use super::scripted_cluster::follow_scripts;
+pub use tribunal_cluster::simulation::lacking as lacking_virtual_time;
 /// The command that adds missing addresses for third-party nodes.
 pub use tribunal_nemesis::loopback::lacking as lacking_addresses;
 use tribunal_nemesis::process::try_user;

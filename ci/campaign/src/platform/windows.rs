@@ -16,6 +16,10 @@ pub fn lacking_addresses(_: u8) -> Option<String> {
     None
 }
 
+pub fn lacking_virtual_time() -> Option<String> {
+    Some("virtual time needs Linux on x86-64".to_owned())
+}
+
 pub fn lacking_user() -> Option<String> {
     None
 }

@@ -76,6 +76,11 @@ impl<W: World> Player<W> {
         }
     }
 
+    pub(super) fn has_outcomes(&mut self) -> bool {
+        self.collect_outcomes();
+        !self.calls.outcomes.is_empty()
+    }
+
     pub(super) fn take_outcomes(&mut self) -> Vec<(u64, Outcome)> {
         self.collect_outcomes();
         std::mem::take(&mut self.calls.outcomes)

@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
+use rand::seq::SliceRandom;
 use tribunal_nemesis::Node;
 
 use super::player::Player;
-use super::world::{Call, Cut, CutShape, Faults, Outcome, World};
+use super::world::{Call, Cut, CutShape, Faults, Key, Outcome, World};
 
 /// The smallest unit, which is also that of a system without a failover.
 const UNIT_MIN: Duration = Duration::from_secs(1);
@@ -31,10 +32,12 @@ impl<W: World> Player<W> {
                 cut: Some(Cut { victims, shape }),
                 ..Faults::default()
             });
-            let failover = self.await_write(Some(victim));
+            let key = self.world.fresh_key();
+            let failover = self.await_write(key, Some(victim), FAILOVER_MAX);
 
             self.set_faults(Faults::default());
-            self.await_write(None);
+            let key = self.world.fresh_key();
+            self.await_write(key, None, FAILOVER_MAX);
             match failover {
                 Some(time) => longest = longest.max(time),
                 None => break,
@@ -44,27 +47,30 @@ impl<W: World> Player<W> {
     }
 
     /// Writes at all nodes but the victim until one write succeeds, and returns the time that took.
-    fn await_write(&mut self, victim: Option<Node>) -> Option<Duration> {
+    pub(super) fn await_write(&mut self, key: Key, victim: Option<Node>, limit: Duration) -> Option<Duration> {
         let mut fronts = self.cast.fronts.clone();
         fronts.retain(|node| Some(*node) != victim);
-        let key = self.world.fresh_key();
+        fronts.shuffle(&mut self.rng);
         let began = self.world.now();
         let mut next_write = began;
         let mut writes = Vec::new();
 
         for _ in 0..EVENTS_MAX {
             let now = self.world.now();
-            if fronts.is_empty() || !self.is_before(began + FAILOVER_MAX) {
+            if fronts.is_empty() || !self.is_before(began + limit) {
                 break;
             }
             if now >= next_write {
                 fronts.rotate_left(1);
                 writes.extend(self.world.call(fronts[0], Call::Write, key));
                 // Writes hang during a failover, and clients are few. So they get rarer.
-                next_write = now + ((now - began) / 4).max(UNIT_MIN / 4);
+                next_write = now + ((now - began) / 3).max(UNIT_MIN / 6);
             }
 
-            self.deliver_or_wait(next_write);
+            // The write may have ended at once.
+            if !self.has_outcomes() {
+                self.deliver_or_wait(next_write);
+            }
             let mut outcomes = self.take_outcomes().into_iter();
             if outcomes.any(|(call, outcome)| outcome == Outcome::Ok && writes.contains(&call)) {
                 return Some(self.world.now() - began);

@@ -42,12 +42,13 @@ impl<W: World> Player<W> {
 
     /// Delivers a random chunk, and returns true. If there is none, waits for the next event.
     pub(super) fn deliver_or_wait(&mut self, until: Duration) -> bool {
-        let chosen = self.choose_stream();
-        match chosen {
-            Some(held) => self.world.deliver(held.stream),
-            None => self.world.wait(until),
-        }
-        chosen.is_some()
+        let Some(held) = self.choose_stream() else {
+            self.world.wait(until);
+            return false;
+        };
+        *self.senders.entry(held.from).or_default() += 1;
+        self.world.deliver(held.stream);
+        true
     }
 
     /// Releases this share of the stale streams.

@@ -18,7 +18,7 @@ const CALLS_PER_KEY: u32 = 12;
 const SILENCE_MAX: f64 = 4.0;
 
 /// The time for which a load goes on while a node hangs, in the same units.
-const STALL_TIME: f64 = 0.02;
+const STALL_TIME: f64 = 0.1;
 
 /// The most events for each call that a load wants to succeed. Nodes may talk without end.
 const EVENTS_PER_CALL_MAX: u32 = 100;

@@ -1,6 +1,6 @@
 //! Plays episodes on one cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -37,6 +37,8 @@ pub struct Player<W: World> {
     pub(super) released: BTreeSet<W::Stream>,
     /// The number of chunks that had been sent when the current step began.
     pub(super) sent_before_step: u64,
+    /// The number of chunks that each node has had delivered while the policy waited.
+    pub(super) senders: BTreeMap<Node, u32>,
     pub(super) calls: Calls,
 }
 
@@ -53,6 +55,7 @@ impl<W: World> Player<W> {
             victims: Vec::new(),
             released: BTreeSet::new(),
             sent_before_step: 0,
+            senders: BTreeMap::new(),
             calls: Calls::default(),
             cast,
         };
@@ -83,6 +86,7 @@ impl<W: World> Player<W> {
             self.begin_part(number, &format!("step {step}"));
             match self.recipe.kind {
                 Kind::Outage | Kind::Load => self.load_and_crash(),
+                Kind::Takeover => self.take_over(),
                 _ => self.walk(step == 1),
             }
         }
@@ -181,12 +185,16 @@ impl<W: World> Player<W> {
 
     /// Lets this many units of time pass, at once if that is allowed.
     pub(super) fn jump(&mut self, units: f64) {
-        let time = self.unit.mul_f64(units);
         if self.cast.may_jump && self.cast.may_delay {
-            return self.world.jump(time);
+            self.world.jump(self.unit.mul_f64(units));
+        } else {
+            self.flow(units);
         }
+    }
 
-        let until = self.world.now() + time;
+    /// Lets this many units of time pass, and delivers all that may be delivered meanwhile.
+    pub(super) fn flow(&mut self, units: f64) {
+        let until = self.world.now() + self.unit.mul_f64(units);
         let mut chunks = 0;
         while self.is_before(until) && chunks < CHUNKS_MAX {
             chunks += u32::from(self.deliver_or_wait(until));

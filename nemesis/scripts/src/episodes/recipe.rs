@@ -21,6 +21,8 @@ pub enum Kind {
     Crash,
     /// Every step draws its own cut and its own fates.
     Mixed,
+    /// One node is cut off until the others have taken over.
+    Takeover,
     /// A few calls on a healthy cluster, and then a crash, often within a call on a file.
     Outage,
     /// Like `Outage`, after enough calls to reach a snapshot.
@@ -67,11 +69,12 @@ pub struct Recipe {
 }
 
 /// The kinds of a cluster, with their weights. A load costs as much as twenty other episodes.
-const KINDS: [(Kind, u32); 5] = [
-    (Kind::Late, 27),
-    (Kind::Crash, 9),
-    (Kind::Mixed, 10),
-    (Kind::Outage, 3),
+const KINDS: [(Kind, u32); 6] = [
+    (Kind::Late, 46),
+    (Kind::Crash, 20),
+    (Kind::Mixed, 16),
+    (Kind::Takeover, 12),
+    (Kind::Outage, 5),
     (Kind::Load, 1),
 ];
 
@@ -145,6 +148,11 @@ impl Recipe {
                 ending_delivery_share: one_of(rng, &[0.0, 0.03, 0.1]),
                 ..usual
             },
+            Kind::Takeover => Recipe {
+                steps: 3,
+                fates: &[Fate::Deliver, Fate::Reset, Fate::Sever],
+                ..usual
+            },
             Kind::Outage | Kind::Load => Recipe {
                 steps: if kind == Kind::Load { 1 } else { 2 },
                 read_share: 0.1,
@@ -161,6 +169,7 @@ impl Kind {
             Kind::Late => "late messages",
             Kind::Crash => "restarts under cuts",
             Kind::Mixed => "mixed faults",
+            Kind::Takeover => "takeovers from a node that is cut off",
             Kind::Outage => "crashes of a healthy cluster",
             Kind::Load => "plain load and a crash",
         }

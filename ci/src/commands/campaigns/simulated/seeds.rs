@@ -99,11 +99,13 @@ pub fn run(
         Ok(())
     };
 
+    let seeds = tally.lock().seeds.size_hint().0;
     let threads = args.threads.map_or_else(count_cores, usize::from);
+    let threads = threads.min(seeds);
     let until = limit.map_or_else(String::new, |it| format!(", for {}", HumanTime(it)));
     let (name, cores) = (lab.plan.system.name(), plural(threads as u64, "core"));
     eprintln!("simulating {name} on {cores}{until}");
-    let progress = || describe_progress(&tally.lock().report, began, limit);
+    let progress = || tally.lock().describe_progress(began, limit);
     let worked = lab.work(threads, play_seeds, progress);
 
     // A violation counts, whatever has gone wrong with another seed.
@@ -188,6 +190,20 @@ impl Tally {
             lab.discard(&former);
         }
     }
+
+    fn describe_progress(&self, began: Instant, limit: Option<Duration>) -> String {
+        let time = HumanTime(began.elapsed());
+        let of_limit = limit.map_or_else(String::new, |it| format!(" of {}", HumanTime(it)));
+        let state = match &self.worst {
+            Some(it) if it.verdict == Conclusion::Invalid => "a violation; ending the other seeds",
+            _ => "no violation so far",
+        };
+        let ended = match self.report.seeds.len() as u64 {
+            0 => "the first seeds are playing".to_owned(),
+            seeds => format!("{} done", plural(seeds, "seed")),
+        };
+        format!("{time}{of_limit}: {ended}, {state}")
+    }
 }
 
 impl SeedsReport {
@@ -214,16 +230,6 @@ impl SeedsReport {
         let time = HumanTime::secs(self.virtual_seconds);
         format!("{}, and {time} of virtual time", counts.join(", "))
     }
-}
-
-fn describe_progress(report: &SeedsReport, began: Instant, limit: Option<Duration>) -> String {
-    let time = HumanTime(began.elapsed());
-    let of_limit = limit.map_or_else(String::new, |it| format!(" of {}", HumanTime(it)));
-    let (seeds, episodes) = (
-        plural(report.seeds.len() as u64, "seed"),
-        plural(report.episodes, "episode"),
-    );
-    format!("{time}{of_limit}: {seeds} with {episodes} done")
 }
 
 fn print(
