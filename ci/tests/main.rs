@@ -51,3 +51,4 @@ mod usage;
 mod user_histories;
 mod variety;
 mod verify;
+mod virtual_time;

@@ -76,7 +76,9 @@ use tribunal_terminal::interrupt::new_runtime;
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 
-pub use self::platform::{check_platform, follow_scripts, lacking_addresses, lacking_user, lacking_virtual_time};
+pub use self::platform::{
+    check_platform, follow_scripts, lacking_addresses, lacking_user, lacking_virtual_time,
+};
 
 /// The number of threads of the harness's runtime. The cluster needs the other cores.
 const THREADS: usize = 2;

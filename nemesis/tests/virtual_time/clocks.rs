@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::libc::{self, *};
 
-use super::{HOUR, REFUSED, TIME_OF_DAY, call, error, in_virtual_time, output_in_virtual_time};
+use super::{HOUR, REFUSED, TIME_OF_DAY, call, in_virtual_time, output_in_virtual_time};
 
 /// Checks that a clock, which counts seconds, advances by an hour during a sleep of an hour.
 #[track_caller]
@@ -79,15 +79,14 @@ fn the_time_stamp_counter_is_virtual() {
 }
 
 #[test]
-fn asynchronous_io_is_missing() {
-    in_virtual_time(|| {
+fn asynchronous_io_is_refused_by_name() {
+    let output = output_in_virtual_time(1, || {
         let mut parameters = [0_u8; 120];
-        assert_eq!(
-            call!(SYS_io_uring_setup, 1, &raw mut parameters),
-            error(ENOSYS)
-        );
-        assert_eq!(call!(SYS_io_setup, 1, &raw mut parameters), error(ENOSYS));
+        call!(SYS_io_uring_setup, 1, &raw mut parameters);
     });
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(REFUSED), "{errors}");
+    assert!(errors.contains("uses io_uring"));
 }
 
 #[test]

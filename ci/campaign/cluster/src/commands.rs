@@ -72,7 +72,8 @@ fn find_python_behind_shim(command: &NodeCommand) -> Option<PathBuf> {
 
     let mut ask = Command::new(shim);
     ask.args(["-c", "import sys; print(sys.executable, end='')"]);
-    ask.envs(&command.environment).current_dir(&command.directory);
+    ask.envs(&command.environment)
+        .current_dir(&command.directory);
     let python = PathBuf::from(OsString::from_vec(ask.output().ok()?.stdout));
     if !python.is_file() {
         return None;

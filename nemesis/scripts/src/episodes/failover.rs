@@ -47,7 +47,12 @@ impl<W: World> Player<W> {
     }
 
     /// Writes at all nodes but the victim until one write succeeds, and returns the time that took.
-    pub(super) fn await_write(&mut self, key: Key, victim: Option<Node>, limit: Duration) -> Option<Duration> {
+    pub(super) fn await_write(
+        &mut self,
+        key: Key,
+        victim: Option<Node>,
+        limit: Duration,
+    ) -> Option<Duration> {
         let mut fronts = self.cast.fronts.clone();
         fronts.retain(|node| Some(*node) != victim);
         fronts.shuffle(&mut self.rng);

@@ -231,7 +231,16 @@ pub fn is_possible() -> bool {
 /// other threads.
 pub fn make_own_clock_ask_kernel() -> io::Result<()> {
     // `mov eax, SYS_clock_gettime`, `syscall` and `ret`.
-    const CODE: [u8; 8] = [0xb8, libc::SYS_clock_gettime as u8, 0, 0, 0, 0x0f, 0x05, 0xc3];
+    const CODE: [u8; 8] = [
+        0xb8,
+        libc::SYS_clock_gettime as u8,
+        0,
+        0,
+        0,
+        0x0f,
+        0x05,
+        0xc3,
+    ];
     let offset = OFFSETS[0].ok_or(io::ErrorKind::NotFound)?;
     // SAFETY: the call takes a number.
     let vdso = unsafe { libc::getauxval(libc::AT_SYSINFO_EHDR) };

@@ -411,3 +411,6 @@ impl Connection {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -52,7 +52,11 @@ impl Supervisor {
             // Its time of day is real, like the times of files and its limit of real time.
             (0, 0, STEADY_CLOCKS)
         } else {
-            (READ_TIME, self.wall_offset(group), STEADY_CLOCKS | WALL_CLOCKS)
+            (
+                READ_TIME,
+                self.wall_offset(group),
+                STEADY_CLOCKS | WALL_CLOCKS,
+            )
         };
         clock.word(page::NOW).fetch_max(self.now, Relaxed);
         clock.word(page::READ_TIME).store(read_time, Relaxed);

@@ -49,7 +49,9 @@ fn try_tracing() -> nix::Result<()> {
 
     let tracee = Tracee(child.as_raw());
     let number = std::os::fd::AsRawFd::as_raw_fd(&gate);
-    let result = tracee.seize(0).and_then(|()| tracee.copy_descriptor(number));
+    let result = tracee
+        .seize(0)
+        .and_then(|()| tracee.copy_descriptor(number));
     kill(child, Signal::SIGKILL)?;
     waitpid(child, None)?;
     result.map(drop)
