@@ -29,6 +29,14 @@ findings() { # findings TAG
     return $code
 }
 
+simulations() {
+    if lacks virtual; then
+        echo "skipped: the simulations of processes"
+    else
+        suite virtual-time --tag commit
+    fi
+}
+
 step_lints() {
     # A target folder of its own, because cargo locks it.
     export CARGO_TARGET_DIR=$PWD/target/lints
@@ -91,11 +99,13 @@ step_checks() {
     tribunal=$runs/tribunal suite protocols --tag models
 }
 
-# A default run of the four protocols, two short runs under other faults, and two findings about others' systems.
+# A default run of the four protocols, two short runs under other faults, two short simulations of
+# processes, and two findings about others' systems.
 step_campaigns() {
     cargo build "${profile[@]}"
     suite protocols --tag campaigns
     suite smoke --tag commit --jobs 2
+    simulations
     findings commit
 }
 

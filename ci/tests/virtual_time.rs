@@ -80,7 +80,8 @@ mod needs_switch {
         assert_eq!(code, 1, "{errors}");
         assert!(read(&found["run"], "report.html").contains(r#""event":"message""#));
 
-        let run = found["run"].as_str().unwrap();
+        let latest = folder.path().join("runs/latest");
+        let run = latest.to_str().unwrap();
         let (code, again, _) = support::json(&["replay", run]);
         assert_eq!(code, 1);
         assert_eq!(again["replayed"]["same_histories"], 1, "{again}");

@@ -56,6 +56,7 @@ pages! {
     own_system: "docs/own-system.md" in EmptyFolder,
     own_model: "docs/own-model.md" in EmptyFolder,
     containers: "docs/containers.md" in Clone,
+    simulating: "docs/simulating.md" in Clone,
     scripts: "docs/scripts.md" in EmptyFolder,
     crashes: "docs/crashes.md" in EmptyFolder,
     ci: "docs/ci.md" in EmptyFolder,

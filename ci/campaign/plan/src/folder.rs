@@ -397,8 +397,10 @@ fn is_link_to_run(path: &Path) -> bool {
 /// Links `latest` to a run, in one atomic step, unless the user has a file of that name. Errors are
 /// ignored: a file system without symbolic links can still hold runs.
 pub fn point_latest(out: &Path, run: &Path) {
+    // Most tries are removed again, and their command may have been given the link as its run.
+    let is_try = std::env::var_os(crate::simulation::TRY_VARIABLE).is_some();
     let latest = out.join(LATEST);
-    if latest.symlink_metadata().is_ok() && !is_link_to_run(&latest) {
+    if is_try || latest.symlink_metadata().is_ok() && !is_link_to_run(&latest) {
         return;
     }
 

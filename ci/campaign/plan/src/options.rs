@@ -91,10 +91,12 @@ pub struct UserOptions {
     /// take effect. Runs write it.
     #[arg(skip)]
     pub all_faults: Option<bool>,
-    /// Run in virtual time, and play these episodes: numbers, ranges, and episodes with only some of their steps, as in `"1..20,31:2+3"`
+    /// The episodes of a run in virtual time: numbers, ranges, and episodes with only some of their
+    /// steps, as in `"1..20,31:2+3"`.
     #[arg(skip)]
     pub episodes: Option<EpisodeList>,
-    /// The day on which the clocks of virtual time begin, counted from 1970; tomorrow by default. Runs write it
+    /// The day on which the clocks of virtual time begin, counted from 1970; tomorrow by default.
+    /// Runs write it.
     #[arg(skip)]
     pub virtual_day: Option<u32>,
     /// `true` if clients ignore `rate` while a fault waits for a trigger point, as they do in

@@ -26,6 +26,9 @@ pub const KINDS: [FaultKind; 5] = [
     FaultKind::Clock,
 ];
 
+/// The environment variable of a run that is only one of the many tries of its command.
+pub const TRY_VARIABLE: &str = "TRIBUNAL_SIMULATED_RUN";
+
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A day in the year 2106, after which programs with 32 bits for their seconds fail.

@@ -23,7 +23,7 @@ use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::simulation::{lacking, pin_to_core};
 use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_nemesis::process::end_with_parent;
-use tribunal_plan::simulation::{Simulation, refusal};
+use tribunal_plan::simulation::{Simulation, TRY_VARIABLE, refusal};
 use tribunal_plan::{Plan, folder};
 use tribunal_report::saved::SavedReport;
 use tribunal_report::simulation::SimulationReport;
@@ -34,9 +34,6 @@ use tribunal_terminal::output::{self, Detail, OutputFormat};
 use tribunal_terminal::progress::ProgressLine;
 
 use crate::commands::campaigns::{run, single};
-
-/// The environment variable with a child's job, in JSON.
-const JOB: &str = "TRIBUNAL_SIMULATED_RUN";
 
 /// The interval between two looks at the children, for Ctrl-C and for the progress line.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -93,7 +90,7 @@ impl Lab {
     /// Prepares for runs of a plan with episodes. In a child, carries out the job, and never
     /// returns.
     pub fn open(plan: Plan, out: &Path, detail: Detail) -> anyhow::Result<Lab> {
-        if let Ok(job) = env::var(JOB) {
+        if let Ok(job) = env::var(TRY_VARIABLE) {
             let reply = match carry_out(plan, &job, out, detail) {
                 Ok(played) => Reply::Played(played),
                 Err(error) if is_usage(&error) => Reply::Refused(format!("{error:#}")),
@@ -188,7 +185,7 @@ impl Lab {
             .arg0(arguments.next().unwrap_or_default())
             .args(arguments);
         command
-            .env(JOB, serde_json::to_string(job)?)
+            .env(TRY_VARIABLE, serde_json::to_string(job)?)
             .process_group(0);
         command
             .stdin(Stdio::null())

@@ -34,7 +34,7 @@ const LAST_SHARE: f64 = 0.03;
 #[derive(Default, Serialize)]
 struct SeedsReport {
     system: String,
-    /// The seeds that have ended with a verdict, in the order of their ends.
+    /// The seeds that were played, in the order of their ends.
     seeds: Vec<u64>,
     episodes: u64,
     faults: u64,
@@ -170,14 +170,12 @@ fn resolve(args: &SimulateArgs, seed: u64) -> anyhow::Result<Plan> {
 
 impl Tally {
     fn add(&mut self, lab: &Lab, seed: u64, played: Played) {
-        // The run was interrupted, because another has decided.
+        self.report.add(seed, &played);
+        // Such a run was interrupted, unless both verdicts are unknown.
         let has_decided = self
             .worst
             .as_ref()
             .is_some_and(|it| it.verdict >= played.verdict);
-        if !has_decided {
-            self.report.add(seed, &played);
-        }
         if has_decided || played.verdict == Conclusion::Valid {
             return lab.discard(&played);
         }

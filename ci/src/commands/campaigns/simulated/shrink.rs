@@ -88,7 +88,6 @@ pub fn run(
     };
 
     let Some(smallest) = search.find_smallest(&original, args.tries)? else {
-        folder::point_latest(&lab.out, &from);
         let tries = plural(*search.tried.lock(), "run");
         let reason = format!("the check {} did not fail again in {tries}", search.target);
         let shown = format!("verdict: unknown: {reason}");
