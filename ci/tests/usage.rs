@@ -287,7 +287,7 @@ fn the_program_alone_prints_its_help_and_what_to_type_first() {
 
 #[test]
 fn a_system_that_only_runs_is_refused_with_the_command_that_runs_it() {
-    refused(&["simulate", "etcd"], "tribunal run etcd");
+    refused(&["explore", "etcd"], "tribunal run etcd");
     refused(&["check", "redis"], "tribunal run redis");
     refused(&["run", "single-decree"], "tribunal check single-decree");
     refused(&["simulate", "tla-tcommit"], "tribunal check tla-tcommit");

@@ -133,7 +133,9 @@ mod needs_switch {
     fn no_node_outlives_a_simulation_that_is_killed() {
         let folder = TestFolder::new();
         let out = folder.path().to_str().unwrap();
-        let simulation = Killed(support::start(&["simulate", RAFT, "--out", out]));
+        let campaign = format!("{out}/raft.toml");
+        fs::write(&campaign, "system = \"raft\"").unwrap();
+        let simulation = Killed(support::start(&["simulate", &campaign, "--out", out]));
         let limit = Duration::from_secs(120);
         assert!(until(limit, || node_processes(folder.path()).len() >= 3));
 

@@ -72,7 +72,7 @@ pub struct SimulateArgs {
     /// Fix a setting of the system for every seed, as in pre-vote=1 (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<SettingArg>,
-    /// Stop after this time, as in 90s or 10m [default for processes: 60s, unless you name seeds]
+    /// Stop after this time, as in 90s or 10m [default: for processes 60s, unless you name seeds]
     #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Spend up to this time on shortening a counterexample [default: a few seconds' work]
@@ -315,7 +315,9 @@ impl SimulateArgs {
 impl ModelArgs {
     fn parse(flags: SimulateArgs) -> anyhow::Result<ModelArgs> {
         if flags.out.is_some() {
-            refuse!("--out is for processes, and a model leaves no folder; try --html");
+            refuse!(
+                "--out is for processes, and a model leaves no folder; --html saves its counterexample"
+            );
         }
         let faults = flags.faults.as_deref().map(parse_faults).transpose();
         let set = flags.set.iter().map(|it| parse_setting(&it.to_string()));

@@ -36,6 +36,9 @@ pub enum Uses {
     WithoutBits(u32, c_int),
     /// The argument at this position has this value.
     WithValue(u32, u32),
+    /// The instruction after the call has this address, as far as its lower half shows.
+    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
+    From(u64),
 }
 
 /// A program for seccomp.
@@ -53,6 +56,18 @@ impl CallFilter {
     pub fn install(&self) -> nix::Result<()> {
         // Some kernels would otherwise slow the process down, to protect it against Spectre.
         self.load(libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW).map(drop)
+    }
+
+    /// Returns the filter as another process needs it at this address: a `sock_fprog`, and then the
+    /// instructions.
+    #[cfg(target_arch = "x86_64")]
+    pub fn to_bytes_at(&self, address: u64) -> Vec<u8> {
+        let first = address + size_of::<libc::sock_fprog>() as u64;
+        let mut bytes = [self.0.len() as u64, first].map(u64::to_ne_bytes).concat();
+        for sock_filter { code, jt, jf, k } in &self.0 {
+            bytes.extend([&code.to_ne_bytes()[..], &[*jt, *jf], &k.to_ne_bytes()].concat());
+        }
+        bytes
     }
 
     /// Like [`CallFilter::install`], with these flags. Returns the kernel's result.
@@ -78,6 +93,7 @@ impl CallFilter {
 // Offsets in `seccomp_data`.
 const NUMBER: u32 = 0;
 const ARCH: u32 = 4;
+const PLACE: u32 = 8;
 const ARGUMENTS: u32 = 16;
 
 const PASS: sock_filter = statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW);
@@ -90,6 +106,10 @@ fn build_program(calls: Vec<WatchedCall>, action: u32) -> Vec<sock_filter> {
     program.push(load(NUMBER));
     for WatchedCall(number, uses) in calls {
         let number = number as u32;
+        let select_if_equal = |field, value| {
+            let (is_call, is_equal) = (skip_unless_equal(number, 4), skip_unless_equal(value, 1));
+            [is_call, field, is_equal, select, load(NUMBER)]
+        };
         match uses {
             Uses::All => program.extend([skip_unless_equal(number, 1), select]),
             Uses::WithBits(argument, bits) => program.extend([
@@ -106,13 +126,10 @@ fn build_program(calls: Vec<WatchedCall>, action: u32) -> Vec<sock_filter> {
                 select,
                 PASS,
             ]),
-            Uses::WithValue(argument, value) => program.extend([
-                skip_unless_equal(number, 4),
-                load_argument(argument),
-                skip_unless_equal(value, 1),
-                select,
-                load(NUMBER),
-            ]),
+            Uses::WithValue(argument, value) => {
+                program.extend(select_if_equal(load_argument(argument), value));
+            }
+            Uses::From(address) => program.extend(select_if_equal(load(PLACE), address as u32)),
         }
     }
 

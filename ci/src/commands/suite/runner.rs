@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Instant;
 
+use tribunal_catalog::has_only_processes;
 use tribunal_plan::folder;
 use tribunal_report::files::CAMPAIGN;
 use tribunal_report::pending_runs::{self, PendingRuns};
@@ -69,7 +70,8 @@ pub async fn run(
 
 /// Sends the runs of a command to the suite's folder, unless it names its own.
 fn add_out_folder(words: &mut Vec<String>, out: &Path) {
-    let makes_runs = matches!(&*words[0], "run" | "crashes" | "replay" | "findings");
+    let makes_runs = matches!(&*words[0], "run" | "crashes" | "replay" | "findings")
+        || words[0] == "simulate" && words.get(1).is_some_and(|it| has_only_processes(it));
     if makes_runs && !child::has_flag(words, "--out", "-o") {
         child::add_flags(
             words,

@@ -249,7 +249,11 @@ pub fn make_own_clock_ask_kernel() -> io::Result<()> {
 }
 
 /// The tracer's view of the pages of a process. A forked process shares its parent's.
-pub struct ClockPage(NonNull<c_void>);
+pub struct ClockPage {
+    words: NonNull<c_void>,
+    /// The address of the code in the process.
+    code: u64,
+}
 
 impl ClockPage {
     /// Installs the clock in a process that has stopped at its exec. With the file of a fake clock,
@@ -270,17 +274,17 @@ impl ClockPage {
             u64::try_from(result).ok()
         };
         let mapped = ClockPage::map(process, registers.0.rsp, &call);
-        if let (Some((_, code)), Some(words)) = (&mapped, words) {
-            replace_words(process, *code, words, &call);
+        if let (Some(page), Some(words)) = (&mapped, words) {
+            replace_words(process, page.code, words, &call);
         }
         process.set_call(registers);
 
         // Without the pages, the program keeps the true time.
-        let Some((page, code)) = mapped else {
+        let Some(page) = mapped else {
             process.patch(scratch, &original);
             return None;
         };
-        for (target, offset) in (code..).step_by(8).zip(*OFFSETS) {
+        for (target, offset) in (page.code..).step_by(8).zip(*OFFSETS) {
             if let Some(offset) = offset {
                 redirect(process, vdso + offset, target)?;
             }
@@ -288,23 +292,22 @@ impl ClockPage {
         Some(page)
     }
 
-    /// Maps both pages into a process, and returns the address of the code.
-    fn map(process: Tracee, stack_top: u64, call: &Caller<'_>) -> Option<(ClockPage, u64)> {
+    /// Maps both pages into a process.
+    fn map(process: Tracee, stack_top: u64, call: &Caller<'_>) -> Option<ClockPage> {
         // The name is empty: the stack has only zeros below its top.
         let file = call(libc::SYS_memfd_create, &[stack_top - 8, 0])?;
         let copy = process.copy_descriptor(file as c_int).ok();
-        let page = copy.and_then(|copy| ClockPage::create(copy.into()));
 
         let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let size = 2 * PAGE_SIZE as u64;
         let mapping = [0, size, protection, libc::MAP_SHARED as u64, file, 0];
         let code = call(libc::SYS_mmap, &mapping);
         call(libc::SYS_close, &[file]);
-        page.zip(code)
+        ClockPage::create(copy?.into(), code?)
     }
 
     /// Writes the code to an empty file, and maps the page after it.
-    fn create(file: File) -> Option<ClockPage> {
+    fn create(file: File, code_address: u64) -> Option<ClockPage> {
         // SAFETY: both labels are in the same read-only section.
         let code = unsafe {
             let start = &raw const tribunal_clock_code;
@@ -331,14 +334,22 @@ impl ClockPage {
         if address == libc::MAP_FAILED {
             return None;
         }
-        NonNull::new(address).map(ClockPage)
+        Some(ClockPage {
+            words: NonNull::new(address)?,
+            code: code_address,
+        })
     }
 
     /// Returns a word by its index in [`page`].
     pub fn word(&self, index: usize) -> &AtomicI64 {
         // SAFETY: the page is mapped until this is dropped, and any bytes are valid words.
-        let words: &[AtomicI64; PAGE_SIZE / 8] = unsafe { self.0.cast().as_ref() };
+        let words: &[AtomicI64; PAGE_SIZE / 8] = unsafe { self.words.cast().as_ref() };
         &words[index]
+    }
+
+    /// Returns the address in the process of 3 KiB that the tracer may use for a moment.
+    pub fn spare_address(&self) -> u64 {
+        self.code + CODE_MAX
     }
 
     pub fn now(&self) -> i64 {
@@ -349,7 +360,7 @@ impl ClockPage {
 impl Drop for ClockPage {
     fn drop(&mut self) {
         // SAFETY: `create` has mapped this page, and no reference to it is left.
-        unsafe { libc::munmap(self.0.as_ptr(), PAGE_SIZE) };
+        unsafe { libc::munmap(self.words.as_ptr(), PAGE_SIZE) };
     }
 }
 

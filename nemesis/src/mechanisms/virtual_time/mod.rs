@@ -33,7 +33,9 @@ pub(super) mod tracee;
 
 use std::time::Duration;
 
-pub use self::request::{Pace, Request, Stall, Usage, VirtualNode, await_rest, lose_power, usage};
+pub use self::request::{
+    Pace, Request, Stall, Usage, VirtualDisk, VirtualNode, await_rest, lose_power, usage,
+};
 pub use self::supervisor::{lacking, supervise};
 
 /// The environment variable that the supervisor sets for the harness.

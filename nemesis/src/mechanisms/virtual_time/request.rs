@@ -31,8 +31,8 @@ const REPLY_BYTES_MAX: usize = 1 << 20;
 pub enum Request {
     /// Makes the calling process, and all that it starts, a node. See [`VirtualNode`].
     Join(Node),
-    /// Gives a node a disk that can lose power, for this data folder.
-    AddDisk(Node, PathBuf),
+    /// Gives a node a disk.
+    AddDisk(Node, VirtualDisk),
     /// Stops all threads and timers of a node, or lets them continue.
     SetPaused(Node, bool),
     /// Sets how many nanoseconds the time of day of a node is ahead.
@@ -49,6 +49,15 @@ pub enum Request {
     LosePower(Node),
     /// See [`usage`].
     Usage,
+}
+
+/// The disk of a node, which can stall.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct VirtualDisk {
+    /// The data folder.
+    pub data: PathBuf,
+    /// True if the disk keeps track of unsynced changes, which slows the node down.
+    pub may_lose_power: bool,
 }
 
 /// The call in which a node is to hang. Its other threads continue.
@@ -103,12 +112,11 @@ pub struct VirtualNode {
 }
 
 impl VirtualNode {
-    /// Announces a node. With a `data` folder, it gets a disk that can stall and lose power, which
-    /// slows it down.
-    pub fn new(node: Node, data: Option<PathBuf>) -> io::Result<VirtualNode> {
-        let disk_filter = data.as_ref().map(|_| DiskFilter::new());
-        if let Some(data) = data {
-            Request::AddDisk(node, data).send()?;
+    /// Announces a node.
+    pub fn new(node: Node, disk: Option<VirtualDisk>) -> io::Result<VirtualNode> {
+        let disk_filter = disk.as_ref().map(|it| DiskFilter::new(it.may_lose_power));
+        if let Some(disk) = disk {
+            Request::AddDisk(node, disk).send()?;
         }
         Ok(VirtualNode {
             join: serde_json::to_vec(&Request::Join(node))?,

@@ -12,7 +12,7 @@
 //! | `state` | the threads, processes and nodes |
 //! | `schedule` | chooses the next thread, and lets time pass |
 //! | `turn` | follows a thread through its turn |
-//! | `calls` | the calls that are stopped, and what happens to each |
+//! | `calls`, `filters` | the calls that are stopped, and what happens to each; those that are added later |
 //! | `waits`, `futex`, `descriptors` | the calls that wait, and the events that end their waits |
 //! | `in_kernel` | the waits that only the kernel can end |
 //! | `clocks`, `alarms` | reads of clocks and random bytes; timers that ring by themselves |
@@ -26,6 +26,7 @@ mod calls;
 mod clocks;
 mod descriptors;
 mod disks;
+mod filters;
 mod futex;
 mod in_kernel;
 mod lifecycle;

@@ -166,6 +166,12 @@ impl Call {
         self.0.rax = result as u64;
         self
     }
+
+    /// Returns the registers with which the thread makes this call once more.
+    pub fn again(mut self) -> Call {
+        self.0.rip -= SYSCALL_INSTRUCTION.len() as u64;
+        self.with_result(self.number()).with_number(-1)
+    }
 }
 
 impl Tracee {
@@ -316,7 +322,7 @@ impl Tracee {
     }
 
     /// Runs the thread to the next beginning or end of a call. Returns `None` if the thread ends,
-    /// and leaves that event to be taken. The thread must have no handlers for signals.
+    /// and leaves that event to be taken.
     pub fn run_to_call_edge(self) -> Option<()> {
         let mut signal = 0;
         loop {
@@ -328,6 +334,12 @@ impl Tracee {
                 _ => 0,
             };
         }
+    }
+
+    /// Like [`await_event`], for this thread alone. That is faster, because the kernel does not look
+    /// at every thread.
+    pub fn await_event(self) -> nix::Result<(Tracee, Status)> {
+        wait(self.0, 0)?.ok_or(Errno::EINTR)
     }
 
     /// Waits until the thread stops. Returns `None` if it ends, and leaves that event to be taken.

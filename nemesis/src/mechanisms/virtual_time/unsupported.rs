@@ -21,7 +21,7 @@ pub fn supervise(_: Command, _: Origin) -> io::Result<i32> {
 pub(super) struct DiskFilter;
 
 impl DiskFilter {
-    pub fn new() -> DiskFilter {
+    pub fn new(_: bool) -> DiskFilter {
         DiskFilter
     }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tribunal_adapter::NodePlan;
 use tribunal_nemesis::clock::FakeClock;
 use tribunal_nemesis::disk::FaultyDisk;
-use tribunal_nemesis::virtual_time::VirtualNode;
+use tribunal_nemesis::virtual_time::{VirtualDisk, VirtualNode};
 use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction};
 
 use super::ClusterStart;
@@ -33,7 +33,11 @@ impl ClusterStart<'_> {
         // A kill needs the disk too, to come in the middle of the node's work on its files.
         let kinds = self.plan.simulated_kinds_for(node.node);
         let may_crash = kinds.iter().any(|kind| kind.ends_processes());
-        VirtualNode::new(node.node, may_crash.then(|| node.data.clone()))
+        let disk = VirtualDisk {
+            data: node.data.clone(),
+            may_lose_power: kinds.contains(&FaultKind::PowerLoss),
+        };
+        VirtualNode::new(node.node, may_crash.then_some(disk))
     }
 
     /// Returns a disk that intercepts the file calls of a node, or `None` if nothing needs one.

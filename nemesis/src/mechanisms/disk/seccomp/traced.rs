@@ -9,10 +9,10 @@ use nix::libc::{self, c_int, c_long};
 use super::recorded::NodeCall;
 use super::syncs::SyncScope;
 use super::system_call::{Arguments, SystemCall};
-use super::watched_calls;
+use super::{WRITES, calls_on_names, watched_calls};
 use crate::disk::calls::FileCall;
 use crate::disk::{CallReply, FaultyDisk};
-use crate::mechanisms::call_filter::CallFilter;
+use crate::mechanisms::call_filter::{CallFilter, WatchedCall};
 use crate::vocabulary::DiskCall;
 
 /// A call at which a thread has stopped.
@@ -27,23 +27,39 @@ pub enum Change {
     Content,
 }
 
-/// The filter that stops a node at each call that a power failure can affect.
+/// The filter that stops a node at each sync and each call on a name. If the power may fail, it also
+/// stops every other call that this can affect.
 #[derive(Debug)]
 pub struct DiskFilter(CallFilter);
 
 impl DiskFilter {
-    pub fn new() -> DiskFilter {
-        let disk = FaultyDisk::new(PathBuf::new(), DiskCall::Write);
-        DiskFilter(CallFilter::new(
-            watched_calls(&disk),
-            libc::SECCOMP_RET_TRACE,
-        ))
+    pub fn new(may_lose_power: bool) -> DiskFilter {
+        let mut calls = watched_calls(&model_of(PathBuf::new(), may_lose_power));
+        if !may_lose_power {
+            calls.extend(calls_on_names());
+        }
+        DiskFilter(CallFilter::new(calls, libc::SECCOMP_RET_TRACE))
     }
 
     /// Safe between fork and exec.
     pub fn install(&self) -> io::Result<()> {
         Ok(self.0.install()?)
     }
+}
+
+/// Returns the model of a disk with this data folder.
+pub fn model_of(data: PathBuf, may_lose_power: bool) -> FaultyDisk {
+    let disk = FaultyDisk::new(data, DiskCall::Sync);
+    if may_lose_power {
+        disk
+    } else {
+        disk.without_account()
+    }
+}
+
+/// Returns the calls that write to a file.
+pub fn writes() -> Vec<WatchedCall> {
+    WRITES.to_vec()
 }
 
 /// Returns whether a call sets up asynchronous I/O that its program is known to do without.
@@ -58,21 +74,33 @@ impl TracedCall {
 
     /// Records the call, and returns its result if the kernel need not perform it.
     pub fn record(self, disk: &FaultyDisk) -> CallReply {
-        let Some(mut call) = self.begin(disk) else {
-            return CallReply::Continue;
-        };
-        let reply = match self.0.sync_scope() {
-            None => call.record(),
-            // The kernel refuses this call, and the node must see that.
-            Some(SyncScope::Nothing) => CallReply::Continue,
+        let mut recorded = self.begin(disk);
+        let reply = match (self.0.sync_scope(), &mut recorded) {
+            (None, Some(call)) => call.record(),
+            // The kernel refuses such a sync, and the node must see that.
+            (Some(SyncScope::Nothing), _) | (None, None) => CallReply::Continue,
             // Only the model decides what a power failure keeps, so a real sync would waste time.
-            Some(scope) => {
-                call.record_sync(scope);
+            (Some(scope), call) => {
+                if let Some(call) = call {
+                    call.record_sync(scope);
+                }
                 CallReply::Return(0)
             }
         };
-        call.end_before_caller();
+        if let Some(call) = recorded {
+            call.end_before_caller();
+        }
         reply
+    }
+
+    /// Returns false for an open that only reads, which only the supervisor's own filter stops.
+    pub fn may_change(self) -> bool {
+        let flags = match self.0.number {
+            libc::SYS_open => self.0.arguments[1],
+            libc::SYS_openat => self.0.arguments[2],
+            _ => return true,
+        };
+        flags as c_int & (libc::O_CREAT | libc::O_TRUNC) != 0
     }
 
     /// Records that the power fails during the call.

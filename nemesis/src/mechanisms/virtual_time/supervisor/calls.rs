@@ -15,11 +15,10 @@ use crate::virtual_time::tracee::{Call, Tracee};
 /// The calls that are stopped whatever their arguments. The frequent ones come first.
 #[rustfmt::skip]
 const ALWAYS: &[c_long] = &[
-    SYS_futex, SYS_read, SYS_nanosleep, SYS_clock_nanosleep, SYS_close, SYS_sched_yield,
+    SYS_futex, SYS_nanosleep, SYS_clock_nanosleep, SYS_openat, SYS_open, SYS_close, SYS_sched_yield,
     ASK, AWAIT_REST,
     // Waits for descriptors.
-    SYS_readv, SYS_accept, SYS_accept4, SYS_connect,
-    SYS_ppoll, SYS_select, SYS_pselect6, SYS_epoll_pwait2,
+    SYS_connect, SYS_ppoll, SYS_select, SYS_pselect6, SYS_epoll_pwait2,
     SYS_dup2, SYS_dup3, SYS_close_range, SYS_signalfd, SYS_signalfd4,
     // Waits that only the kernel can end.
     SYS_pause, SYS_rt_sigsuspend, SYS_rt_sigtimedwait, SYS_futex_waitv,
@@ -45,13 +44,19 @@ pub fn watched_calls() -> Vec<WatchedCall> {
         WatchedCall(SYS_epoll_pwait, Uses::WithBits(3, !0)),
         WatchedCall(SYS_epoll_wait, Uses::WithBits(3, !0)),
         WatchedCall(SYS_poll, Uses::WithBits(2, !0)),
-        WatchedCall(SYS_recvfrom, Uses::WithoutBits(3, MSG_DONTWAIT)),
-        WatchedCall(SYS_recvmsg, Uses::WithoutBits(2, MSG_DONTWAIT)),
         WatchedCall(SYS_recvmmsg, Uses::WithoutBits(3, MSG_DONTWAIT)),
         WatchedCall(SYS_wait4, Uses::WithoutBits(2, WNOHANG)),
         WatchedCall(SYS_waitid, Uses::WithoutBits(3, WNOHANG)),
     ];
-    unless_immediate.into_iter().chain(always).collect()
+    // Other reads are stopped only once they have blocked. These would not survive that, or might
+    // time out first.
+    let of_reads = [
+        WatchedCall(SYS_recvfrom, Uses::WithBits(3, MSG_WAITALL)),
+        WatchedCall(SYS_recvmsg, Uses::WithBits(2, MSG_WAITALL)),
+        WatchedCall(SYS_setsockopt, Uses::WithValue(2, SO_RCVTIMEO as u32)),
+    ];
+    let by_arguments = unless_immediate.into_iter().chain(of_reads);
+    by_arguments.chain(always).collect()
 }
 
 impl Supervisor {
@@ -60,6 +65,9 @@ impl Supervisor {
         let Some(call) = id.call() else {
             return CONTINUE;
         };
+        if self.stop_writes_for_stall(id, call) {
+            return CONTINUE;
+        }
         let [first, second, third, ..] = call.arguments();
 
         match call.number() {
@@ -75,6 +83,8 @@ impl Supervisor {
 
             SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg | SYS_accept
             | SYS_accept4 => self.handle_read(id, call),
+            SYS_setsockopt => self.stop_all_reads(id, call),
+            SYS_open | SYS_openat => self.handle_open(id, call),
             SYS_connect => self.handle_connect(id, call),
             SYS_poll | SYS_ppoll | SYS_select | SYS_pselect6 | SYS_epoll_wait | SYS_epoll_pwait
             | SYS_epoll_pwait2 => self.handle_poll(id, call),

@@ -16,6 +16,7 @@ use nix::libc::*;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::time::TimeValLike;
 
+use super::filters::READS;
 use super::state::{Resume, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Timeout, Wait, begin};
@@ -122,7 +123,12 @@ impl Supervisor {
             }
             _ => return CONTINUE,
         };
-        if !is_blocking(&copy) {
+        let flags = match call.number() {
+            SYS_recvfrom => call.arguments()[3],
+            SYS_recvmsg => call.arguments()[2],
+            _ => 0,
+        };
+        if flags as c_int & MSG_DONTWAIT != 0 || !is_blocking(&copy) {
             return CONTINUE;
         }
 
@@ -160,18 +166,20 @@ impl Supervisor {
         is_blocking(&copy).then_some(timeout)
     }
 
-    /// Returns the wait of a thread that has blocked while it sends on a socket with a timeout.
-    /// Sends are frequent and seldom block, so the filter does not stop them.
-    pub fn find_blocked_send(&mut self, id: Tracee) -> Option<Box<Wait>> {
-        // `man 5 proc_pid_syscall`: the number of the call, and its arguments in hexadecimal.
-        let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/syscall", id.0)).ok()?;
-        let (number, arguments) = text.split_once(" 0x")?;
-        let descriptor = u64::from_str_radix(arguments.split(' ').next()?, 16).ok()?;
-        let number = number.parse().ok().filter(|it| SENDS.contains(it))?;
+    /// Returns the state of a thread that has blocked in a call that no filter stops, or `None` if
+    /// the thread is about to end.
+    pub fn handle_blocked(&mut self, id: Tracee) -> Option<State> {
+        let wait = match read_blocked_call(id) {
+            Some(call) if READS.contains(&call.number()) => return self.stop_blocked_read(id),
+            Some(call) if SENDS.contains(&call.number()) => self.prepare_blocked_send(id, call),
+            _ => None,
+        };
+        Some(State::InKernel(wait))
+    }
 
-        let call = Call::default()
-            .with_number(number)
-            .with_argument(0, descriptor);
+    /// Returns the wait of a thread that has blocked while it sends on a socket with a timeout.
+    /// Sends are frequent and seldom block, so no filter stops them.
+    fn prepare_blocked_send(&mut self, id: Tracee, call: Call) -> Option<Box<Wait>> {
         let timeout = self.find_send_timeout(id, call)?;
         let mut wait = self.prepare_wait(id, call, timeout, Condition::Unknown)?;
         wait.is_untraced = true;
@@ -292,6 +300,16 @@ impl Supervisor {
         }
         CONTINUE
     }
+}
+
+/// Returns the number and the first argument of the call in which a thread sleeps.
+fn read_blocked_call(id: Tracee) -> Option<Call> {
+    // `man 5 proc_pid_syscall`: the number of the call, and its arguments in hexadecimal.
+    let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/syscall", id.0)).ok()?;
+    let (number, arguments) = text.split_once(" 0x")?;
+    let descriptor = u64::from_str_radix(arguments.split(' ').next()?, 16).ok()?;
+    let call = Call::default().with_number(number.parse().ok()?);
+    Some(call.with_argument(0, descriptor))
 }
 
 fn is_blocking(file: &OwnedFd) -> bool {

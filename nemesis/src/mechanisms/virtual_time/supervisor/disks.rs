@@ -3,21 +3,21 @@
 //! stopped the call anyway.
 
 use std::io;
-use std::path::PathBuf;
 
 use super::state::{Resume, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Wait};
 use crate::disk::crash::{DiskLoss, LossExtent};
-use crate::disk::traced::{Change, TracedCall};
+use crate::disk::traced::{self, Change, TracedCall};
 use crate::disk::{CallReply, FaultyDisk};
 use crate::rng::{FaultRng, stream};
-use crate::virtual_time::Stall;
 use crate::virtual_time::tracee::{Call, Stop, Tracee};
-use crate::vocabulary::{DiskCall, Node};
+use crate::virtual_time::{Stall, VirtualDisk};
+use crate::vocabulary::Node;
 
 pub struct NodeDisk {
     model: FaultyDisk,
+    may_lose_power: bool,
     /// The stall that the node has not reached yet.
     stall: Option<Stall>,
     /// Chooses the changes that a power failure loses.
@@ -25,12 +25,18 @@ pub struct NodeDisk {
 }
 
 impl NodeDisk {
-    pub fn new(data: PathBuf, seed: u64, node: Node) -> NodeDisk {
+    pub fn new(disk: VirtualDisk, seed: u64, node: Node) -> NodeDisk {
         NodeDisk {
-            model: FaultyDisk::new(data, DiskCall::Write),
+            may_lose_power: disk.may_lose_power,
+            model: traced::model_of(disk.data, disk.may_lose_power),
             stall: None,
             rng: FaultRng(stream(seed, &format!("disk {node}"))),
         }
+    }
+
+    /// Returns whether the node's own filter lets writes pass that may have to hang.
+    pub fn needs_writes(&self) -> bool {
+        !self.may_lose_power && self.stall.is_some()
     }
 
     pub fn note_restart(&mut self) {
@@ -70,7 +76,8 @@ fn traced(id: Tracee, call: Call) -> TracedCall {
 impl Supervisor {
     /// Handles a call that the filter of a node's disk has stopped.
     pub fn handle_disk_call(&mut self, id: Tracee, call: Call) -> Step {
-        let Some(disk) = &mut self.group_of(id).disk else {
+        let disk = self.group_of(id).disk.as_mut();
+        let Some(disk) = disk.filter(|_| traced(id, call).may_change()) else {
             return CONTINUE;
         };
         if disk.reaches_stall(traced(id, call)) {

@@ -72,7 +72,7 @@ impl Supervisor {
         let mut result = end.result();
         let will_restart = RESTART_RESULTS.contains(&result);
 
-        if wait.is_expired && (will_restart || result == -i64::from(libc::EINTR)) {
+        if wait.is_expired && is_interrupted(result) {
             result = wait.write_timeout_results(id);
         } else if let Some(deadline) = wait.deadline {
             wait.write_time_left(id, (deadline - self.now).max(0));
@@ -198,6 +198,11 @@ impl Supervisor {
         };
         thread.state = State::Woken(stop, wait);
     }
+}
+
+/// Returns whether a call has this result because it was interrupted.
+pub fn is_interrupted(result: i64) -> bool {
+    RESTART_RESULTS.contains(&result) || result == -i64::from(libc::EINTR)
 }
 
 /// Gives the result of a timeout to an untraced call that was interrupted at its deadline.

@@ -41,9 +41,9 @@ impl Supervisor {
     fn carry_out(&mut self, id: Tracee, request: Request) -> Option<Vec<u8>> {
         match request {
             Request::Join(node) => self.join(id, node),
-            Request::AddDisk(node, data) => {
+            Request::AddDisk(node, disk) => {
                 let seed = self.origin.seed;
-                self.group(node).disk = Some(NodeDisk::new(data, seed, node));
+                self.group(node).disk = Some(NodeDisk::new(disk, seed, node));
             }
             Request::SetPaused(node, is_paused) => self.group(node).is_paused = is_paused,
             Request::SetClock(node, error) => self.group(node).clock_error = error,

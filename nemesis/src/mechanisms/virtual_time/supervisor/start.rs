@@ -119,6 +119,8 @@ fn enter(filter: &CallFilter) -> io::Result<()> {
     // well.
     let _ = personality::set(Persona::ADDR_NO_RANDOMIZE);
     forbid_rdtsc()?;
+    // Without this, a process of an ordinary user can get no further filter.
+    nix::sys::prctl::set_no_new_privs()?;
     Ok(filter.install()?)
 }
 

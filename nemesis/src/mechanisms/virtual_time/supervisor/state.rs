@@ -11,6 +11,7 @@ use nix::libc::c_int;
 use super::alarms::Alarm;
 use super::descriptors::Descriptor;
 use super::disks::NodeDisk;
+use super::filters::AddedFilters;
 use super::turn::Patience;
 use super::waits::Wait;
 use crate::rng::{FaultRng, stream};
@@ -76,6 +77,7 @@ pub struct Process {
     /// The descriptors on which the process has waited, by their numbers.
     pub descriptors: BTreeMap<c_int, Descriptor>,
     pub alarms: Vec<Alarm>,
+    pub filters: AddedFilters,
     /// A `signalfd` is ready only in the eyes of its own process. So the supervisor cannot poll the
     /// descriptors of a process that has one.
     pub has_signalfd: bool,
@@ -236,6 +238,7 @@ impl Process {
             clock: None,
             descriptors: BTreeMap::new(),
             alarms: Vec::new(),
+            filters: AddedFilters::default(),
             has_signalfd: false,
             lender: None,
         }

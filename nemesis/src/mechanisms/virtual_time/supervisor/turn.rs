@@ -186,8 +186,10 @@ impl Supervisor {
     fn await_stop(&mut self, id: &mut Tracee) -> Option<State> {
         let mut first_ticks = None;
         let mut computed = None;
+        // Most turns end before the first tick. An exec or an end may need other threads to go first.
+        let mut first_event = Some(id.await_event()).filter(|it| *it != Err(Errno::ECHILD));
         loop {
-            match tracee::await_event() {
+            match first_event.take().unwrap_or_else(tracee::await_event) {
                 Ok((other, Status::Stopped(Stop::Exec))) if other.other_thread() == Some(*id) => {
                     self.rename_thread(*id, other);
                     *id = other;
@@ -204,7 +206,9 @@ impl Supervisor {
                     self.find(*id)?;
                 }
                 Err(Errno::EINTR) if self.is_blocked(*id) => {
-                    return Some(State::InKernel(self.find_blocked_send(*id)));
+                    if let Some(state) = self.handle_blocked(*id) {
+                        return Some(state);
+                    }
                 }
                 Err(Errno::EINTR) if computed.is_none() => {
                     computed = self.interrupt_if_computing(*id, &mut first_ticks);
