@@ -30,6 +30,9 @@ pub const SKEWED: usize = 2;
 /// The number of slots for processes. A new process may take the slot of a process that has ended.
 pub const READERS_MAX: usize = 160;
 
+/// In virtual time, a thread that reads a later time than this yields.
+pub const YIELD_AT: usize = BYTES / 8 - 1;
+
 pub const BYTES: usize = 4096;
 
 /// The time for which a strobing clock stays on one side.

@@ -22,6 +22,10 @@ use crate::virtual_time::tracee::{Call, Tracee};
 /// The virtual time that a read of the clock page takes. That is about as long as on a real host.
 const READ_TIME: Time = 100;
 
+/// The time that a thread may spend on such reads between two stops. It then yields, because it may
+/// be polling for another thread, as Node.js does during a garbage collection.
+const READING_MAX: Time = 5_000 * READ_TIME;
+
 /// The virtual time of a read that stops its thread. A loop of these would be too slow otherwise.
 const STOPPED_READ_TIME: Time = 5_000;
 
@@ -38,6 +42,9 @@ impl Supervisor {
         self.now = time;
         for clock in self.processes.values().flat_map(|it| &it.clock) {
             clock.word(page::NOW).fetch_max(time, Relaxed);
+            clock
+                .word(page::YIELD_AT)
+                .store(time + READING_MAX, Relaxed);
         }
     }
 
@@ -59,6 +66,9 @@ impl Supervisor {
             )
         };
         clock.word(page::NOW).fetch_max(self.now, Relaxed);
+        clock
+            .word(page::YIELD_AT)
+            .store(clock.now() + READING_MAX, Relaxed);
         clock.word(page::READ_TIME).store(read_time, Relaxed);
         clock.word(page::AHEAD).store(ahead, Relaxed);
         clock.word(page::VIRTUAL_CLOCKS).store(clocks, Relaxed);
