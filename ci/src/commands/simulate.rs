@@ -75,13 +75,13 @@ pub struct SimulateArgs {
     /// Stop after this time, as in 90s or 10m [default: for processes 60s, unless you name seeds]
     #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
-    /// Spend up to this time on shortening a counterexample [default: a few seconds' work]
+    /// Spend up to this time on shortening a model's counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
-    /// Write the counterexample as an HTML report
+    /// Write a model's counterexample as an HTML report
     #[arg(long, value_name = "PAGE")]
     pub html: Option<PathBuf>,
-    /// Write every event of a single seed to a file, one per line
+    /// Write every event of a single seed of a model to a file, one per line
     #[arg(long, alias = "trace", value_name = "FILE")]
     pub events: Option<PathBuf>,
     /// Number of threads [default: one for each core]
@@ -314,7 +314,8 @@ impl SimulateArgs {
 
 impl ModelArgs {
     fn parse(flags: SimulateArgs) -> anyhow::Result<ModelArgs> {
-        if flags.out.is_some() {
+        // A mistyped system gets its own error later.
+        if flags.out.is_some() && tribunal_catalog::names().contains(&&*flags.system) {
             refuse!(
                 "--out is for processes, and a model leaves no folder; --html saves its counterexample"
             );

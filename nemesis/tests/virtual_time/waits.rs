@@ -243,6 +243,23 @@ fn timeouts_of_sockets() {
 }
 
 #[test]
+fn a_read_of_a_whole_frame_waits_for_its_last_part() {
+    in_virtual_time(|| {
+        let (mut sender, receiver) = std::os::unix::net::UnixStream::pair().unwrap();
+        std::thread::spawn(move || {
+            for part in [b"1234", b"5678"] {
+                std::thread::sleep(HOUR / 2);
+                std::io::Write::write_all(&mut sender, part).unwrap();
+            }
+        });
+
+        let (fd, mut frame) = (std::os::fd::AsRawFd::as_raw_fd(&receiver), [0_u8; 8]);
+        let read = || call!(SYS_recvfrom, fd, &raw mut frame, 8, MSG_WAITALL, 0, 0);
+        assert_eq!(takes(HOUR, read), 8);
+    });
+}
+
+#[test]
 fn signals_semaphores_and_queues() {
     in_virtual_time(|| {
         let (hour, set) = (AN_HOUR, 1_u64 << (SIGUSR2 - 1));

@@ -253,7 +253,8 @@ impl<'a> Conductor<'a> {
 
         let mut course = self.course;
         #[cfg(target_os = "linux")]
-        if let Some(report) = &mut course.simulation {
+        if self.plan.faults.simulation.is_some() {
+            let report = course.simulation.get_or_insert_default();
             simulation::add_times(report, self.running.began.elapsed());
         }
         course.exits.extend(self.running.take_exits());

@@ -60,7 +60,8 @@ impl Conductor<'_> {
 
         Request::SetCoarseTimers(true).send()?;
         let network = block_in_place(|| self.running.take_network())?;
-        let world = SimulatedCluster::new(&self.plan, Arc::clone(&live), network)?;
+        let world =
+            SimulatedCluster::new(&self.plan, Arc::clone(&live), network, interrupt.clone())?;
         let cast = world.faults.cast();
         let mut player = block_in_place(|| Player::new(world, cast, self.plan.seed));
         let played = self.play(&mut player, simulation, interrupt).await;

@@ -29,6 +29,9 @@ pub const KINDS: [FaultKind; 5] = [
 /// The environment variable of a run that is only one of the many tries of its command.
 pub const TRY_VARIABLE: &str = "TRIBUNAL_SIMULATED_RUN";
 
+/// The reason why a Compose file is refused.
+pub const CONTAINERS: &str = "its nodes are containers";
+
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A day in the year 2106, after which programs with 32 bits for their seconds fail.
@@ -58,7 +61,12 @@ fn tomorrow() -> u32 {
 
 /// Returns the usage error for a system that cannot be simulated. `why` is a clause.
 pub fn refusal(system: &SystemPlan, why: &str) -> anyhow::Error {
-    let (name, source) = (system.name(), shell_word(&system.source));
+    refusal_of(system.name(), &system.source, why)
+}
+
+/// Like [`refusal`], for a system that has not been read. `source` names it in a command.
+pub fn refusal_of(name: &str, source: &str, why: &str) -> anyhow::Error {
+    let source = shell_word(source);
     tribunal_terminal::exit::usage(format!(
         "{name} cannot be simulated: {why}; test it in real time instead: {} run {source}",
         program::name()
@@ -88,7 +96,7 @@ pub(crate) fn resolve(
         return Err(refusal(system, "its nodes run elsewhere"));
     }
     if system.info.containers.is_some() {
-        return Err(refusal(system, "its nodes are containers"));
+        return Err(refusal(system, CONTAINERS));
     }
     if workload.has_only_tests() {
         return Err(refusal(
@@ -122,7 +130,7 @@ pub(crate) fn resolve(
         scenario_file: None,
         is_on_demand: false,
         draw: FaultOptions::default(),
-        has_all_kinds: false,
+        has_all_kinds: matches!(options.faults, Some(FaultsArg::All)),
         only_random: None,
         is_only_walk: false,
         has_bursts: false,
@@ -177,7 +185,8 @@ fn choose_kinds(options: &UserOptions, system: &SystemPlan) -> anyhow::Result<Ve
             .any(|(_, it)| it.fault_budget().of(kind) > 0)
     };
     kinds.retain(|kind| options.beyond_contract == Some(true) || is_promised(*kind));
-    kinds.retain(|kind| *kind != FaultKind::Partition || system.nodes > 1);
+    let needs_peers = |kind| matches!(kind, FaultKind::Partition | FaultKind::Pause);
+    kinds.retain(|kind| !needs_peers(*kind) || system.nodes > 1);
     Ok(kinds)
 }
 

@@ -22,7 +22,7 @@ use tribunal_report::excerpt::Excerpt;
 use tribunal_report::witness::{WitnessFields, named_by};
 use tribunal_terminal::output::joined;
 
-use super::faults::{FaultBar, faults, faults_between};
+use super::faults::{FaultBar, faults_between};
 use super::labels::{full_text, label, returned, truncate};
 
 /// The number of recent operations on a page. Operations that the witness names are always
@@ -185,7 +185,9 @@ impl HistoryPage {
             page.left_out.before += scope.missing_before;
             page.left_out.after += scope.missing_after;
         }
-        page.faults = faults(history, prefix_end);
+        // Earlier faults would all be drawn at the left edge, and a simulation has hundreds.
+        let first = kept.iter().map(|it| it.invoked).min();
+        page.faults = faults_between(history, first.unwrap_or(0), prefix_end);
         page.text = Some(
             witness
                 .drawn_with_names(ClientNames::of(history))

@@ -25,7 +25,7 @@ pub struct FaultBar {
 }
 
 /// The faults that began before the event `until`, except skipped faults.
-pub fn faults(history: &History, until: u64) -> Vec<FaultBar> {
+fn faults(history: &History, until: u64) -> Vec<FaultBar> {
     let faults = tribunal_histories::faults::faults(history, until);
     faults.iter().map(FaultBar::new).collect()
 }

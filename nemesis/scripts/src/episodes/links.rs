@@ -29,7 +29,7 @@ impl<W: World> Player<W> {
             .cut
             .iter()
             .any(|it| it.blocks(held.from, held.to));
-        let is_held = self.cast.may_delay && (is_cut || self.is_stale(held));
+        let is_held = is_cut || self.cast.may_delay && self.is_stale(held);
         self.faults.paused != Some(held.to) && (!is_held || self.released.contains(&held.stream))
     }
 
@@ -59,7 +59,7 @@ impl<W: World> Player<W> {
 
         let mut kept = 0;
         for held in all.iter().rev() {
-            if !self.is_stale(held) {
+            if !self.cast.may_delay || !self.is_stale(held) {
                 continue;
             }
             if self.rng.random_bool(share) {

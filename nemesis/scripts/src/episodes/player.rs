@@ -123,13 +123,17 @@ impl<W: World> Player<W> {
     }
 
     /// Puts a cut and a pause in place, as far as they are allowed.
-    pub(super) fn set_faults(&mut self, mut faults: Faults) {
-        if !self.world.allows(&faults) {
-            faults.paused = None;
-        }
-        if !self.cast.may_delay || !self.world.allows(&faults) {
-            faults = Faults::default();
-        }
+    pub(super) fn set_faults(&mut self, wanted: Faults) {
+        let only_cut = Faults {
+            paused: None,
+            ..wanted.clone()
+        };
+        let only_pause = Faults {
+            cut: None,
+            ..wanted.clone()
+        };
+        let mut choices = [wanted, only_cut, only_pause].into_iter();
+        let faults = choices.find(|it| self.world.allows(it)).unwrap_or_default();
 
         // End the old faults first, so that they never overlap the new ones.
         self.world

@@ -26,6 +26,7 @@ struct Heartbeats {
     failover: Duration,
     /// False if no node may crash while another is away.
     allows_overlaps: bool,
+    forbids_cuts: bool,
     events: Vec<String>,
 }
 
@@ -116,6 +117,9 @@ impl World for Heartbeats {
     }
 
     fn allows(&mut self, faults: &Faults) -> bool {
+        if self.forbids_cuts && faults.cut.is_some() {
+            return false;
+        }
         let is_any_away = faults.cut.is_some() || faults.paused.is_some();
         self.allows_overlaps || faults.crashed.is_none() || !is_any_away
     }
@@ -130,6 +134,7 @@ impl World for Heartbeats {
 
     fn set_paused(&mut self, node: Option<Node>) {
         self.faults.paused = node;
+        self.events.extend(node.map(|_| "pause".to_owned()));
     }
 
     fn restart(&mut self, _: &[Node], _: Crash) {
@@ -193,15 +198,26 @@ fn nodes_restart_under_other_faults_only_if_the_contract_allows_that() {
 }
 
 #[test]
-fn a_run_without_faults_on_links_has_no_cuts_and_no_jumps() {
+fn a_system_that_tolerates_no_delays_gets_cuts_but_no_jumps() {
     for may_delay in [false, true] {
         let cast = Cast {
             may_delay,
             ..cast()
         };
         let events = events_of(Heartbeats::default(), cast, 1, "1..20");
-        assert_eq!([has(&events, "cut"), has(&events, "jump")], [may_delay; 2]);
+        assert!(has(&events, "cut"));
+        assert_eq!(has(&events, "jump"), may_delay);
     }
+}
+
+#[test]
+fn a_run_without_cuts_still_has_pauses() {
+    let world = Heartbeats {
+        forbids_cuts: true,
+        ..Heartbeats::default()
+    };
+    let events = events_of(world, cast(), 1, "1..40");
+    assert!(has(&events, "pause") && !has(&events, "cut"));
 }
 
 #[test]

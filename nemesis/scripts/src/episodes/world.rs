@@ -80,7 +80,7 @@ pub struct Cast {
     pub fronts: Vec<Node>,
     /// The nodes that have at least two peers, and so may not be needed.
     pub replicas: Vec<Node>,
-    /// False if the run has no faults on links. Messages then never wait while time passes.
+    /// False unless any link may be slow. Only a cut then lets messages wait while time passes.
     pub may_delay: bool,
     /// False if the system does not survive a pause of all nodes, which a jump of the time is.
     pub may_jump: bool,

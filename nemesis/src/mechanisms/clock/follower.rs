@@ -2,27 +2,29 @@
 //! static programs, and those in Go.
 //!
 //! A thread traces the node while it starts, through any scripts, and installs the
-//! [`ClockPage`] of virtual time in each such program. It then leaves the program alone.
+//! [`ClockPage`] of virtual time in each such program.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{self, Command};
+use std::process::{self, Command, Stdio};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use nix::libc;
 use parking_lot::Mutex;
 
 use super::preload_support::{Obstacle, find_obstacle};
+use crate::process::end_with_parent;
 use crate::virtual_time::clock_page::ClockPage;
 use crate::virtual_time::tracee::{self, Stop, Tracee};
 
-/// The time after which a node counts as started. Tracing slows its signals and forks.
-const START_MAX: Duration = Duration::from_secs(10);
+/// The time after which a node counts as started, which is the usual limit for a start. Tracing slows
+/// its signals and forks.
+const START_MAX: Duration = Duration::from_secs(30);
 
 /// Returns whether this host lets the harness follow its nodes.
 pub fn is_possible() -> bool {
@@ -35,7 +37,21 @@ pub fn follow(command: &mut Command, page: &Path) -> io::Result<()> {
     let (gate, gate_of_child) = UnixStream::pair()?;
     let page = page.to_owned();
     let follower = thread::Builder::new().name("follow-node".to_owned());
-    follower.spawn(move || seize(gate).map(|first| follow_start(first, &page)))?;
+    follower.spawn(move || {
+        // Only an event of a child can end a wait for the events of children.
+        let mut sleep = Command::new("sleep");
+        sleep.arg(START_MAX.as_secs().to_string());
+        sleep
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        end_with_parent(&mut sleep);
+
+        let first = seize(gate)?;
+        let mut alarm = sleep.spawn().ok()?;
+        follow_start(first, Tracee(alarm.id() as i32), &page);
+        alarm.kill().and_then(|()| alarm.wait()).ok()
+    })?;
 
     // SAFETY: these calls do not allocate, and so may run between fork and exec.
     unsafe {
@@ -59,19 +75,17 @@ fn seize(mut gate: UnixStream) -> Option<Tracee> {
     seized.ok().map(|()| child)
 }
 
-/// Follows a process and its descendants. The kernel releases them all when this thread ends.
-fn follow_start(first: Tracee, page: &Path) {
-    let began = Instant::now();
-    while began.elapsed() < START_MAX
-        && let Some(process) = tracee::peek_own_event()
-    {
+/// Follows a process and its descendants, until the `alarm` ends. The kernel releases them all when
+/// this thread ends.
+fn follow_start(first: Tracee, alarm: Tracee, page: &Path) {
+    while let Some(process) = tracee::peek_own_event().filter(|it| *it != alarm) {
         match process.await_stop() {
             // The thread that waits for the node needs its exit.
             None if process == first => return,
             None => process.pass_on_end(),
             Some(Stop::Exec) if needs_page(process) => {
                 ClockPage::install(process, Some(page));
-                process.detach(0);
+                process.resume(0);
             }
             // That thread sees a pause only if the node has no tracer.
             Some(Stop::Signal(libc::SIGSTOP)) => return process.detach(libc::SIGSTOP),

@@ -205,9 +205,10 @@ impl Switch {
 
     /// Returns the network that carries all packets in virtual time, where nothing else does.
     pub fn streams(&self) -> io::Result<StreamNetwork> {
-        streams::tune_namespace()?;
-        for netns in self.netns.values() {
-            device::within(&netns.namespace, streams::tune_namespace)?;
+        streams::tune_namespace(self.fabric.ports[&HARNESS].address)?;
+        for (node, netns) in &self.netns {
+            let address = self.fabric.ports[node].address;
+            device::within(&netns.namespace, || streams::tune_namespace(address))?;
         }
         Ok(StreamNetwork::new(Arc::clone(&self.fabric)))
     }

@@ -17,7 +17,7 @@ mod connection;
 mod courier;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -122,14 +122,48 @@ pub struct StreamNetwork {
     outbox: Outbox,
 }
 
-/// Prepares the calling thread's network namespace.
-pub(super) fn tune_namespace() -> io::Result<()> {
+/// Prepares the calling thread's network namespace, whose device has this address.
+pub(super) fn tune_namespace(own: Ipv4Addr) -> io::Result<()> {
+    for (network, bits) in [
+        (Ipv4Addr::new(127, 0, 0, 0), 8),
+        (Ipv4Addr::LOCALHOST, 32),
+        (own, 32),
+    ] {
+        acknowledge_at_once(network, bits)?;
+    }
     for (name, value) in TCP_SETTINGS {
         // Older kernels lack some, and containers forbid all. Seeds then repeat less surely.
         let _ = fs::write(format!("/proc/sys/net/ipv4/{name}"), value);
     }
     let length = DEVICE_QUEUE.to_ne_bytes();
     device::change(&device::attribute(libc::IFLA_TXQLEN, &length))
+}
+
+/// Turns off delayed acknowledgements on a local route (`quickack` in `man 8 ip-route`). Such
+/// connections stay within the kernel, where Nagle's algorithm would wait for a real timer.
+fn acknowledge_at_once(network: Ipv4Addr, bits: u8) -> io::Result<()> {
+    // From linux/rtnetlink.h; missing in libc.
+    const RTAX_QUICKACK: u16 = 15;
+    const LOOPBACK_INDEX: u32 = 1;
+    // A `struct rtmsg`.
+    let header = [
+        [libc::AF_INET as u8, bits, 0, 0],
+        [
+            libc::RT_TABLE_LOCAL,
+            libc::RTPROT_KERNEL,
+            libc::RT_SCOPE_HOST,
+            libc::RTN_LOCAL,
+        ],
+        [0; 4],
+    ];
+    let metrics = device::attribute(RTAX_QUICKACK, &1_u32.to_ne_bytes());
+    let route = [
+        header.concat(),
+        device::attribute(libc::RTA_DST, &network.octets()),
+        device::attribute(libc::RTA_OIF, &LOOPBACK_INDEX.to_ne_bytes()),
+        device::attribute(libc::RTA_METRICS, &metrics),
+    ];
+    device::send_netlink(libc::RTM_NEWROUTE, libc::NLM_F_REPLACE, &route.concat())
 }
 
 impl StreamNetwork {

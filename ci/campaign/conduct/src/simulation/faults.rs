@@ -10,7 +10,7 @@ use tribunal_cluster::live::LiveCluster;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
 use tribunal_nemesis::virtual_time::Request;
 use tribunal_nemesis::{
-    BoxFuture, ClockChange, Cluster, Edge, FaultKind, FaultReport, Node, Notice, node_name,
+    BoxFuture, ClockChange, Cluster, Edge, FaultKind, FaultReport, Node, Notice, Shape, node_name,
 };
 use tribunal_plan::Plan;
 use tribunal_plan::system::SystemPlan;
@@ -198,7 +198,7 @@ impl FaultBook {
         if let Targets::Nodes(nodes) = &fault.targets {
             report.targets = nodes.iter().copied().map(node_name).collect();
         }
-        // In virtual time, a fault cannot miss.
+        // In virtual time, only a power failure can miss.
         report.effective = true;
         report.times.effective_ns = Some(now);
         report.evidence.says = says;
@@ -245,7 +245,13 @@ impl FaultBook {
                 format!("the links from and to {} were held", node_name(other))
             }
         };
-        let index = self.begin(&fault_on(FaultKind::Partition, &cut.victims), says)?;
+        let mut fault = fault_on(FaultKind::Partition, &cut.victims);
+        fault.shape = Some(match (cut.shape, &cut.victims[..]) {
+            (CutShape::Apart(_), _) => Shape::Links,
+            (_, [_]) => Shape::IsolateOne,
+            _ => Shape::MajorityMinority,
+        });
+        let index = self.begin(&fault, says)?;
         self.cut = Some((cut.clone(), index));
         Ok(true)
     }

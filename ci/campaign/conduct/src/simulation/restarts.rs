@@ -30,9 +30,11 @@ impl SimulatedCluster {
         for &node in &nodes {
             Request::SetPaused(node, true).send()?;
         }
+        let mut is_effective = false;
         for &node in &nodes {
-            self.crash(node, crash, index)?;
+            is_effective |= self.crash(node, crash, index)?;
         }
+        self.faults.report(index).effective = is_effective;
         self.live.note_crash();
         self.settle();
 
@@ -45,8 +47,9 @@ impl SimulatedCluster {
         self.faults.end(index)
     }
 
-    /// Kills a node. `index` is the position of the fault's report.
-    fn crash(&mut self, node: Node, crash: Crash, index: usize) -> anyhow::Result<()> {
+    /// Kills a node, and returns whether that has tested what it should. `index` is the position of the
+    /// fault's report.
+    fn crash(&mut self, node: Node, crash: Crash, index: usize) -> anyhow::Result<bool> {
         let lost_power = crash == Crash::PowerLoss;
         if lost_power {
             Request::CutPower(node).send()?;
@@ -58,13 +61,13 @@ impl SimulatedCluster {
         Request::SetPaused(node, false).send()?;
         self.clients.close_at(node);
 
-        if lost_power {
-            let name = node_name(node);
-            let loss = virtual_time::lose_power(node);
-            let loss = loss.with_context(|| format!("change the files of {name}"))?;
-            self.faults.report(index).add_loss(&name, loss);
+        if !lost_power {
+            return Ok(true);
         }
-        Ok(())
+        let name = node_name(node);
+        let loss = virtual_time::lose_power(node);
+        let loss = loss.with_context(|| format!("change the files of {name}"))?;
+        Ok(self.faults.report(index).add_loss(&name, loss))
     }
 
     fn start(&mut self, node: Node, crash: Crash) -> anyhow::Result<()> {

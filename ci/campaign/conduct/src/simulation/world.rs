@@ -13,6 +13,7 @@ use tribunal_nemesis::virtual_time::{Pace, Request, Stall};
 use tribunal_plan::Plan;
 use tribunal_report::simulation::{EpisodeEvent, MessageFate};
 use tribunal_scripts::episodes::{Call, Crash, Cut, Faults, Held, Key, Outcome, StallPoint, World};
+use tribunal_terminal::interrupt::Interrupt;
 
 use super::clients::Clients;
 use super::faults::FaultBook;
@@ -37,6 +38,7 @@ pub struct SimulatedCluster {
     /// The node that has a stall, and whether it hangs in it.
     stall: Option<(Node, bool)>,
     pub paused: Option<Node>,
+    interrupt: Interrupt,
 }
 
 fn is_between_nodes(stream: &HeldStream) -> bool {
@@ -48,6 +50,7 @@ impl SimulatedCluster {
         plan: &Plan,
         live: Arc<LiveCluster>,
         network: StreamNetwork,
+        interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
         Ok(SimulatedCluster {
             clients: Clients::new(plan, Arc::clone(&live.run))?,
@@ -60,6 +63,7 @@ impl SimulatedCluster {
             outcomes: Vec::new(),
             stall: None,
             paused: None,
+            interrupt,
         })
     }
 
@@ -169,7 +173,7 @@ impl World for SimulatedCluster {
     }
 
     fn is_over(&self) -> bool {
-        self.has_failed()
+        self.has_failed() || self.interrupt.is_set()
     }
 
     fn begin_part(&mut self, name: &str) {

@@ -1,13 +1,17 @@
 //! `tribunal simulate` of a manifest: plays seed after seed on every core, until one fails or the
 //! time is up. Only the folder of a seed that is not valid is kept.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use tribunal_plan::fault_flags::FaultsArg;
+use tribunal_plan::faults::FaultPlan;
+use tribunal_plan::simulation::{CONTAINERS, refusal_of};
+use tribunal_plan::types::List;
 use tribunal_plan::{Plan, SEED_MAX, UserOptions, folder};
 use tribunal_report::files::OUT;
 use tribunal_scripts::episodes::EpisodeList;
@@ -38,6 +42,10 @@ struct SeedsReport {
     seeds: Vec<u64>,
     episodes: u64,
     faults: u64,
+    /// The number of faults of each kind that took effect.
+    effective_faults: BTreeMap<String, u64>,
+    /// The notes that the reports of all seeds share.
+    notes: Vec<String>,
     operations: u64,
     messages: u64,
     virtual_seconds: f64,
@@ -143,6 +151,11 @@ fn resolve(args: &SimulateArgs, seed: u64) -> anyhow::Result<Plan> {
         refuse!("{flag} is for the model of a protocol; leave it out: {instead}");
     }
 
+    // Reading a Compose file takes tools that the user should not have to install for a refusal.
+    if tribunal_containers::stack::is_compose_file(Path::new(&args.system)) {
+        return Err(refusal_of(&args.system, &args.system, CONTAINERS));
+    }
+
     let faults = args.faults.as_deref().map(str::parse::<FaultsArg>);
     let flags = UserOptions {
         bug: args.bug.clone(),
@@ -207,6 +220,18 @@ impl Tally {
 impl SeedsReport {
     fn add(&mut self, seed: u64, played: &Played) {
         let (saved, simulation) = (played.saved(), &played.simulation);
+        let notes = Vec::<String>::deserialize(&played.json["notes"]).unwrap_or_default();
+        if self.seeds.is_empty() {
+            self.notes = notes;
+        } else {
+            self.notes.retain(|note| notes.contains(note));
+        }
+        let faults = played.json["faults"].as_array().into_iter().flatten();
+        for fault in faults.filter(|fault| fault["effective"] == true) {
+            let kind = fault["fault"].as_str().unwrap_or_default().to_owned();
+            *self.effective_faults.entry(kind).or_default() += 1;
+        }
+
         self.seeds.push(seed);
         self.episodes += simulation.episode_count;
         self.faults += saved.faults.len() as u64;
@@ -215,6 +240,23 @@ impl SeedsReport {
         self.virtual_seconds += simulation.virtual_seconds;
         self.supervisor_seconds += simulation.supervisor_seconds;
         self.cpu_seconds += simulation.cpu_seconds;
+    }
+
+    /// Notes the kinds of fault that never took effect. Returns that as the reason for an unknown
+    /// verdict if the user has named them, or if there were no others.
+    fn judge_faults(&mut self, plan: &FaultPlan) -> Option<String> {
+        let mut missing = plan.kinds.0.clone();
+        missing.retain(|kind| !self.effective_faults.contains_key(&kind.to_string()));
+        if missing.is_empty() {
+            return None;
+        }
+
+        let says = format!("no episode had an effective {}", List(missing));
+        if self.effective_faults.is_empty() || !plan.is_default && !plan.has_all_kinds {
+            return Some(format!("{says}; simulate for longer, or use `run`"));
+        }
+        self.notes.push(says);
+        None
     }
 
     fn describe(&self) -> String {
@@ -242,7 +284,8 @@ fn print(
     report.system = lab.plan.system.name().to_owned();
     let all = format!("{}, in {}", report.describe(), HumanTime(time));
     let mut lines = Vec::new();
-    let (mut verdict, mut reason) = (Conclusion::Valid, None);
+    let mut verdict = Conclusion::Valid;
+    let mut reason;
 
     if let Some(played) = worst {
         folder::point_latest(&lab.out, &played.run);
@@ -254,9 +297,15 @@ fn print(
     } else {
         let tested = format!("{} in virtual time: {all}", report.system);
         lines.extend(wrap_beside("tested:  ", &tested, output::summary_width()));
+        reason = report.judge_faults(&lab.plan.faults);
         if lab.interrupt.is_set() {
-            verdict = Conclusion::Unknown;
             reason = Some("interrupted before the seeds had ended".to_owned());
+        }
+        if reason.is_some() {
+            verdict = Conclusion::Unknown;
+        }
+        for note in &report.notes {
+            lines.extend(wrap_beside("note:    ", note, output::summary_width()));
         }
         lines.push(match &reason {
             Some(reason) => format!("verdict: unknown: {reason}"),

@@ -16,7 +16,6 @@ use nix::libc::*;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::time::TimeValLike;
 
-use super::filters::READS;
 use super::state::{Resume, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Timeout, Wait, begin};
@@ -134,6 +133,10 @@ impl Supervisor {
 
         let timeout = getsockopt(&*copy, sockopt::ReceiveTimeout);
         let timeout = socket_timeout(timeout.map_or(0, |it| it.num_nanoseconds()));
+        if flags as c_int & MSG_WAITALL != 0 {
+            // The first byte does not end this wait.
+            return self.wait(id, call, timeout, Condition::Unknown);
+        }
         let events = POLLIN;
         let interest = Interest {
             number,
@@ -170,7 +173,9 @@ impl Supervisor {
     /// the thread is about to end.
     pub fn handle_blocked(&mut self, id: Tracee) -> Option<State> {
         let wait = match read_blocked_call(id) {
-            Some(call) if READS.contains(&call.number()) => return self.stop_blocked_read(id),
+            Some(call) if self.process_of(id).filters.add_read(call) => {
+                return self.stop_blocked_read(id);
+            }
             Some(call) if SENDS.contains(&call.number()) => self.prepare_blocked_send(id, call),
             _ => None,
         };
@@ -302,13 +307,15 @@ impl Supervisor {
     }
 }
 
-/// Returns the number and the first argument of the call in which a thread sleeps.
+/// Returns the number, the first argument and the place of the call in which a thread sleeps.
 fn read_blocked_call(id: Tracee) -> Option<Call> {
-    // `man 5 proc_pid_syscall`: the number of the call, and its arguments in hexadecimal.
+    // `man 5 proc_pid_syscall`: the number of the call, and in hexadecimal its arguments, the stack
+    // pointer and the instruction pointer.
     let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/syscall", id.0)).ok()?;
     let (number, arguments) = text.split_once(" 0x")?;
     let descriptor = u64::from_str_radix(arguments.split(' ').next()?, 16).ok()?;
-    let call = Call::default().with_number(number.parse().ok()?);
+    let mut call = Call::default().with_number(number.parse().ok()?);
+    call.0.rip = u64::from_str_radix(arguments.trim().rsplit_once(" 0x")?.1, 16).ok()?;
     Some(call.with_argument(0, descriptor))
 }
 

@@ -16,7 +16,7 @@ use crate::mechanisms::call_filter::{CallFilter, Uses, WatchedCall};
 use crate::virtual_time::tracee::{Call, Stop, Tracee};
 
 /// The calls that wait for data, or for a connection.
-pub const READS: [c_long; 6] = [
+const READS: [c_long; 6] = [
     SYS_read,
     SYS_readv,
     SYS_recvfrom,
@@ -25,11 +25,25 @@ pub const READS: [c_long; 6] = [
     SYS_accept4,
 ];
 
-/// The kinds of call that are stopped in a process, wherever it makes them.
-#[derive(Clone, Copy, Default)]
+/// The filters that a process has got since its start, or has inherited.
+#[derive(Clone, Default)]
 pub struct AddedFilters {
+    /// True if all reads are stopped.
     reads: bool,
+    /// The numbers and places of single reads that are stopped.
+    places: Vec<(c_long, u64)>,
     writes: bool,
+}
+
+impl AddedFilters {
+    /// Notes a filter for a call that has blocked. Returns false if the call is no read, or if it
+    /// has blocked even though it was stopped.
+    pub fn add_read(&mut self, call: Call) -> bool {
+        let place = (call.number(), call.0.rip);
+        let is_new = READS.contains(&call.number()) && !self.reads && !self.places.contains(&place);
+        self.places.extend(is_new.then_some(place));
+        is_new
+    }
 }
 
 impl Supervisor {

@@ -40,7 +40,7 @@ impl Supervisor {
         let parent = self.process_of(id);
         let new = Process {
             clock: parent.clock.clone(),
-            filters: parent.filters,
+            filters: parent.filters.clone(),
             has_signalfd: parent.has_signalfd,
             lender: (stop == Stop::Vfork).then_some(id),
             ..Process::new(group)
