@@ -157,10 +157,10 @@ impl Lab {
             }
             line.finish();
 
-            let results = workers.into_iter().map(|worker| worker.join());
-            results
-                .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-                .collect()
+            workers.into_iter().try_for_each(|worker| {
+                let result = worker.join();
+                result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
         })
     }
 

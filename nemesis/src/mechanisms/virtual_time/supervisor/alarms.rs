@@ -271,7 +271,7 @@ impl Supervisor {
         let (interval, value) = (to_nanos([a, b], unit)?, to_nanos([c, d], unit)?);
         let clock = self.find_alarm(id, name)?.clock;
         let deadline = if is_absolute {
-            self.to_virtual(id, clock, value)
+            self.virtual_time_of(id, clock, value)
         } else {
             self.now + value
         };

@@ -89,7 +89,7 @@ impl Supervisor {
     }
 
     /// Converts a time on a clock of a thread to virtual time.
-    pub fn to_virtual(&mut self, id: Tracee, clock: clockid_t, time: i64) -> Time {
+    pub fn virtual_time_of(&mut self, id: Tracee, clock: clockid_t, time: i64) -> Time {
         time - self.offset_of(id, clock)
     }
 

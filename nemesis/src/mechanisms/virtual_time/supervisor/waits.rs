@@ -251,7 +251,7 @@ impl Supervisor {
             }
             Timeout::At(position, clock) => {
                 let time = to_nanos(id.read_words(arguments[position])?, NANOS)?;
-                self.to_virtual(id, clock, time)
+                self.virtual_time_of(id, clock, time)
             }
             Timeout::OfSocket(length) => self.now + length,
         };
