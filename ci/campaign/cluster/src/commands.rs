@@ -1,20 +1,15 @@
 //! Builds the command that starts a node, and runs the manifest's `prepare` and `setup` commands.
 
-use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::sleep;
 use tribunal_adapter::log_tail::{lines_from, log_tail};
 use tribunal_adapter::{CommandLine, NodePlan, System, antithesis, log_limit};
 use tribunal_nemesis::process::{
     CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
 };
-use tribunal_nemesis::{Node, node_name, virtual_time};
+use tribunal_nemesis::{Node, node_name};
 use tribunal_terminal::units::HumanTime;
 
 /// The number of trailing lines of output that an error shows, and their maximum length.
@@ -43,43 +38,13 @@ pub fn node_command(
     }
 
     let directory = node_folder(plan);
-    let mut command = NodeCommand {
+    Ok(NodeCommand {
         program: line.program,
         arguments: line.arguments,
         environment: line.environment,
         log: directory.join("log"),
         directory,
-    };
-    if virtual_time::is_inside()
-        && let Some(python) = find_python_behind_shim(&command)
-    {
-        command.program = python;
-    }
-    Ok(command)
-}
-
-/// Returns the interpreter that a command starts through a *shim*, as pyenv and asdf have them. A
-/// shim runs dozens of programs, which would take a third of a simulation with its many restarts.
-fn find_python_behind_shim(command: &NodeCommand) -> Option<PathBuf> {
-    static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
-    let shim = &command.program;
-    if !shim.parent()?.ends_with("shims") || !shim.file_name()?.to_str()?.starts_with("python") {
-        return None;
-    }
-    if let Some(python) = KNOWN.lock().get(shim) {
-        return Some(python.clone());
-    }
-
-    let mut ask = Command::new(shim);
-    ask.args(["-c", "import sys; print(sys.executable, end='')"]);
-    ask.envs(&command.environment)
-        .current_dir(&command.directory);
-    let python = PathBuf::from(OsString::from_vec(ask.output().ok()?.stdout));
-    if !python.is_file() {
-        return None;
-    }
-    KNOWN.lock().insert(shim.clone(), python.clone());
-    Some(python)
+    })
 }
 
 /// Returns the folder for the assertions of a node, and of the commands that operate it.

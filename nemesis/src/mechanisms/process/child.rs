@@ -74,12 +74,12 @@ impl NodeProcess {
     pub fn watch(
         node: Node,
         log: PathBuf,
-        mut spawned: SpawnedNode,
+        spawned: SpawnedNode,
         events: UnboundedSender<ExitEvent>,
         guardian: Option<Arc<Guardian>>,
         asked: ExitRequest,
     ) -> io::Result<Arc<Self>> {
-        let pid = spawned.child.id();
+        let pid = spawned.pid;
         let (until_reaped, reaped) = mpsc::channel::<()>();
         let child = Arc::new(NodeProcess {
             node,
@@ -92,7 +92,7 @@ impl NodeProcess {
                 owns_pid: true,
                 asked,
                 is_only_main_killed: false,
-                _stdin: spawned.child.stdin.take(),
+                _stdin: spawned.stdin,
             }),
             reaped: Mutex::new(reaped),
         });
@@ -107,8 +107,7 @@ impl NodeProcess {
 
         let waiter = thread::Builder::new().name(format!("wait-n{node}"));
         if let Err(error) = waiter.spawn(wait) {
-            let _ = spawned.child.kill();
-            let _ = spawned.child.wait();
+            SpawnedNode::discard(pid);
             return Err(error);
         }
         Ok(child)

@@ -6,6 +6,7 @@
 //! | `remote` | controls nodes that run elsewhere, with commands |
 //! | `runner` | runs commands that end by themselves, such as tests |
 //! | `spawn` | the thread that starts all nodes |
+//! | `template` | restarts a node in Python by a fork, in virtual time |
 //! | `sandbox` | the namespaces and the user of a node |
 //! | `child` | one process: its wait status, and signals that cannot hit another process |
 //! | `wait` | reads a wait status |
@@ -59,6 +60,7 @@ mod runner;
 mod sandbox;
 mod spawn;
 mod supervisor;
+mod template;
 mod wait;
 
 pub use listeners::ExposureScan;

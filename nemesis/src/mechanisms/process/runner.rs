@@ -65,7 +65,7 @@ impl CommandRunner {
             let log = command.log.clone();
             let mut spawned = self.spawner.spawn(command, setup).await?;
             // Close the input, so that a command that asks a question does not wait for the answer.
-            drop(spawned.child.stdin.take());
+            drop(spawned.stdin.take());
 
             // `ExitRequest::Try` makes any end expected, so there are no events, and the number of
             // a node means nothing.

@@ -10,30 +10,59 @@
 //!   by their process group, and by their *mark*: an environment variable that they inherit. On
 //!   Linux, only the children of nodes depend on it. Elsewhere, no node starts without it.
 
-use std::fs::OpenOptions;
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Arc, mpsc};
 
-use nix::unistd::getpid;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{Pid, getpid};
 use tokio::sync::oneshot;
 use tribunal_adapter::fd_exhaustion::track_fds;
 use tribunal_adapter::readiness::START_MARKER;
 
 use super::guardian::{Guardian, GuardianPipe};
 use super::inspect::ProcessTree;
-use super::mark;
 use super::sandbox::{ENDS_WITH_PARENT, Sandbox};
-use super::{NodeCommand, NodeSetup};
+use super::template::{self, Template};
+use super::{NodeCommand, NodeSetup, mark, wait};
 use crate::mechanisms::disk::retry;
 use crate::mechanisms::worker::Worker;
 
 pub(super) struct SpawnedNode {
-    pub child: Child,
+    pub pid: u32,
+    pub stdin: Option<ChildStdin>,
     pub tree: ProcessTree,
     /// The offset in the log at which this process's output begins.
     pub log_start: u64,
+}
+
+impl SpawnedNode {
+    /// Kills a process that nobody watches, and reaps it.
+    pub fn discard(pid: u32) {
+        let pid = Pid::from_raw(pid as i32);
+        let _ = kill(pid, Signal::SIGKILL);
+        wait::reap(pid);
+    }
+}
+
+/// The state of the thread that starts nodes.
+struct Starts {
+    guardian: Option<Arc<Guardian>>,
+    /// The templates of nodes, by their folders.
+    templates: BTreeMap<PathBuf, NodeTemplate>,
+}
+
+struct NodeTemplate {
+    /// The node's command. A template fits no other.
+    command: NodeCommand,
+    /// The mark that all copies inherit.
+    mark: String,
+    /// `None` if the template has failed, so that the node starts like any other.
+    process: Option<Template>,
 }
 
 /// A node to start, and the channel on which its process is returned.
@@ -62,13 +91,16 @@ impl Spawner {
     pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
         let (requests, inbox) = mpsc::channel::<SpawnJob>();
         let serve = move || {
+            let templates = BTreeMap::new();
+            let mut starts = Starts {
+                guardian,
+                templates,
+            };
             for (number, (command, setup, answer)) in (1_u64..).zip(inbox) {
-                let mark = format!("{mark_prefix}{number}");
-                let spawned = spawn(&command, &setup, guardian.as_deref(), mark);
-                if let Err(Ok(mut unwanted)) = answer.send(spawned) {
+                let spawned = starts.spawn(&command, &setup, format!("{mark_prefix}{number}"));
+                if let Err(Ok(unwanted)) = answer.send(spawned) {
                     // The requester is gone, so nobody would ever stop the process.
-                    let _ = unwanted.child.kill();
-                    let _ = unwanted.child.wait();
+                    SpawnedNode::discard(unwanted.pid);
                 }
             }
         };
@@ -85,28 +117,96 @@ impl Spawner {
     }
 }
 
-fn spawn(
+impl Starts {
+    fn spawn(
+        &mut self,
+        command: &NodeCommand,
+        setup: &NodeSetup,
+        mark: String,
+    ) -> io::Result<SpawnedNode> {
+        let log = open_log(command)?;
+        if setup.marks_log && log.metadata()?.len() > 0 {
+            // Output after this line belongs to this start of the node.
+            writeln!(&log, "{START_MARKER}")?;
+        }
+        let log_start = log.metadata()?.len();
+        if let Some(node) = &setup.virtual_node {
+            node.note_start()?;
+        }
+
+        let guardian = self.guardian.clone();
+        let (pid, stdin, mark) = match self.copy_template(command, setup, &mark) {
+            Some((pid, mark)) => (pid, None, mark),
+            None => {
+                // The standard input is a pipe from the harness, so a node can notice when the
+                // harness dies.
+                let child = launch(command, setup, guardian.as_deref(), &mark, Stdio::piped())?;
+                (child.id(), child.stdin, mark)
+            }
+        };
+        // This confirms the child's announcement.
+        guardian.iter().for_each(|guardian| guardian.guard(pid));
+        Ok(SpawnedNode {
+            pid,
+            stdin,
+            tree: ProcessTree::new(pid, setup, mark),
+            log_start,
+        })
+    }
+
+    /// Starts a node as a copy of its template, and returns its id and its mark. Returns `None` if
+    /// the node has no template.
+    fn copy_template(
+        &mut self,
+        command: &NodeCommand,
+        setup: &NodeSetup,
+        new_mark: &str,
+    ) -> Option<(u32, String)> {
+        let node = setup.virtual_node.as_ref()?;
+        let known = self.templates.get(&command.directory);
+        if known.is_none_or(|known| known.command != *command) {
+            let own_command = template::command_for(command)?;
+            // No guardian is needed, because all processes in virtual time end with the harness.
+            let process =
+                Template::start(|input| launch(&own_command, setup, None, new_mark, input));
+            let new = NodeTemplate {
+                command: command.clone(),
+                mark: new_mark.to_owned(),
+                process: process.ok(),
+            };
+            self.templates.insert(command.directory.clone(), new);
+        }
+
+        let template = self.templates.get_mut(&command.directory)?;
+        let mut process = template.process.take()?;
+        let pid = process.copy().ok()?;
+        node.spare(process.pid());
+        template.process = Some(process);
+        Some((pid, template.mark.clone()))
+    }
+}
+
+fn open_log(command: &NodeCommand) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.create(true).append(true).open(&command.log)
+}
+
+/// Starts a process with the setup of a node.
+fn launch(
     command: &NodeCommand,
     setup: &NodeSetup,
     guardian: Option<&Guardian>,
-    mark: String,
-) -> io::Result<SpawnedNode> {
-    let mut options = OpenOptions::new();
-    let log = options.create(true).append(true).open(&command.log)?;
-    if setup.marks_log && log.metadata()?.len() > 0 {
-        // Output after this line belongs to this start of the node.
-        writeln!(&log, "{START_MARKER}")?;
-    }
-    let log_start = log.metadata()?.len();
-
+    mark: &str,
+    input: Stdio,
+) -> io::Result<Child> {
+    let log = open_log(command)?;
     let mut builder = Command::new(&command.program);
-    // The standard input is a pipe from the harness, so a node can notice when the harness dies.
     builder
         .args(&command.arguments)
         .envs(&command.environment)
-        .env(mark::VARIABLE, &mark)
+        .env(mark::VARIABLE, mark)
         .current_dir(&command.directory)
-        .stdin(Stdio::piped())
+        .stdin(input)
         .stdout(log.try_clone()?)
         .stderr(log)
         // In its own group, the node does not receive Ctrl-C from the terminal, and signals reach
@@ -121,8 +221,7 @@ fn spawn(
         retry::preload(&mut builder, &command.directory)?;
     }
 
-    // The child announces itself to the guardian through this pipe, before it runs its program. The
-    // harness confirms that below, with `guard`.
+    // The child announces itself to the guardian through this pipe, before it runs its program.
     let announcer = guardian.and_then(Guardian::announcer);
     if announcer.is_none() && !ENDS_WITH_PARENT {
         return Err(io::Error::other("it could outlive the harness"));
@@ -150,27 +249,16 @@ fn spawn(
 
     // `track_fds` notes if the start fails because the harness has too many open files.
     let child = track_fds(builder.spawn());
-    if let Some(guardian) = guardian {
-        match &child {
-            Ok(child) => guardian.guard(child.id()),
-            // The program did not start, so withdraw the child's announcement.
-            Err(_) => guardian.forget(),
-        }
+    if let (Err(_), Some(guardian)) = (&child, guardian) {
+        // The program did not start, so withdraw the child's announcement.
+        guardian.forget();
     }
-    let child = child?;
-    Ok(SpawnedNode {
-        tree: ProcessTree::new(child.id(), setup.namespace.as_deref(), mark),
-        child,
-        log_start,
-    })
+    child
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use std::collections::BTreeMap;
-    use std::os::unix::process::ExitStatusExt;
-
-    use nix::sys::signal::Signal;
+    use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 
     use super::*;
 
@@ -185,10 +273,13 @@ mod tests {
             directory: folder.path().to_owned(),
             log: folder.path().join("log"),
         };
-        let mut spawned = spawner.spawn(command, NodeSetup::default()).await.unwrap();
-        assert!(spawned.child.try_wait().unwrap().is_none());
+        let spawned = spawner.spawn(command, NodeSetup::default()).await.unwrap();
+        let pid = Pid::from_raw(spawned.pid as i32);
+        assert_eq!(
+            waitpid(pid, Some(WaitPidFlag::WNOHANG)),
+            Ok(WaitStatus::StillAlive)
+        );
         drop(spawner);
-        let status = spawned.child.wait().unwrap();
-        assert_eq!(status.signal(), Some(Signal::SIGKILL as i32));
+        assert!(wait::reap(pid).by_kill());
     }
 }

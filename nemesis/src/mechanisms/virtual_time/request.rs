@@ -3,6 +3,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -31,6 +32,10 @@ const REPLY_BYTES_MAX: usize = 1 << 20;
 pub enum Request {
     /// Makes the calling process, and all that it starts, a node. See [`VirtualNode`].
     Join(Node),
+    /// Announces that a node starts, or starts again.
+    NoteStart(Node),
+    /// Asks for the ids of a node's processes.
+    ListProcesses(Node),
     /// Gives a node a disk.
     AddDisk(Node, VirtualDisk),
     /// Stops all threads and timers of a node, or lets them continue.
@@ -106,6 +111,9 @@ impl Request {
 /// A node that the supervisor knows.
 #[derive(Debug)]
 pub struct VirtualNode {
+    node: Node,
+    /// The id of the node's template, or 0.
+    spared: AtomicU32,
     /// The node's [`Request::Join`], which must be sent without an allocation.
     join: Vec<u8>,
     disk_filter: Option<DiskFilter>,
@@ -119,9 +127,28 @@ impl VirtualNode {
             Request::AddDisk(node, disk).send()?;
         }
         Ok(VirtualNode {
+            node,
+            spared: AtomicU32::new(0),
             join: serde_json::to_vec(&Request::Join(node))?,
             disk_filter,
         })
+    }
+
+    pub(crate) fn note_start(&self) -> io::Result<()> {
+        Request::NoteStart(self.node).send()
+    }
+
+    /// Leaves a process out of [`VirtualNode::processes`], so that it outlives kills of the node.
+    pub(crate) fn spare(&self, process: u32) {
+        self.spared.store(process, Relaxed);
+    }
+
+    /// Returns the ids of the node's processes.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn processes(&self) -> io::Result<Vec<u32>> {
+        let mut all: Vec<u32> = Request::ListProcesses(self.node).send_for_reply()?;
+        all.retain(|process| *process != self.spared.load(Relaxed));
+        Ok(all)
     }
 
     /// Makes the calling process this node. Safe between fork and exec.

@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `state` | the threads, processes and nodes |
 //! | `schedule` | chooses the next thread, and lets time pass |
-//! | `turn` | follows a thread through its turn |
+//! | `turn`, `ticker` | follows a thread through its turn; the timer for that |
 //! | `calls`, `filters` | the calls that are stopped, and what happens to each; those that are added later |
 //! | `waits`, `futex`, `descriptors` | the calls that wait, and the events that end their waits |
 //! | `in_kernel` | the waits that only the kernel can end |
@@ -35,6 +35,7 @@ mod schedule;
 mod signals;
 mod start;
 mod state;
+mod ticker;
 mod turn;
 mod waits;
 

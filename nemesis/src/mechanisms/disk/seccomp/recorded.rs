@@ -81,6 +81,8 @@ pub(super) struct NodeCall<'a> {
     recording: MutexGuard<'a, Recording>,
     /// The file that this call appends to, if the harness could not perform the write for the node.
     growing: Option<GrowingFile>,
+    /// True if no other thread runs until the call has ended, as in virtual time.
+    pub runs_alone: bool,
 }
 
 /// Returns the calls that only a recorder needs.
@@ -118,6 +120,7 @@ impl NodeCall<'_> {
             node,
             recording,
             growing: None,
+            runs_alone: false,
         }
     }
 
@@ -130,13 +133,6 @@ impl NodeCall<'_> {
         }
         // An undo log frees the changes that have become durable, if that is due.
         self.recording.limit_memory();
-    }
-
-    /// Like `end`, for a caller that runs only after this has returned.
-    #[cfg(target_arch = "x86_64")]
-    pub fn end_before_caller(mut self) {
-        self.growing = None;
-        self.end();
     }
 
     /// Returns the path as the report shows it.

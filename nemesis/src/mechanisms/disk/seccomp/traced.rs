@@ -57,6 +57,11 @@ pub fn model_of(data: PathBuf, may_lose_power: bool) -> FaultyDisk {
     }
 }
 
+/// Returns whether the [`DiskFilter`] for this model stops writes.
+pub fn stops_writes(disk: &FaultyDisk) -> bool {
+    disk.recorded.is_some()
+}
+
 /// Returns the calls that write to a file.
 pub fn writes() -> Vec<WatchedCall> {
     WRITES.to_vec()
@@ -88,7 +93,7 @@ impl TracedCall {
             }
         };
         if let Some(call) = recorded {
-            call.end_before_caller();
+            call.end();
         }
         reply
     }
@@ -112,7 +117,9 @@ impl TracedCall {
 
     fn begin(self, disk: &FaultyDisk) -> Option<NodeCall<'_>> {
         let recorded = disk.recorded.as_ref()?;
-        Some(NodeCall::new(self.0, recorded.node, &recorded.recorder))
+        let mut call = NodeCall::new(self.0, recorded.node, &recorded.recorder);
+        call.runs_alone = true;
+        Some(call)
     }
 
     /// Returns `None` if the call changes nothing in the data folder of the disk.

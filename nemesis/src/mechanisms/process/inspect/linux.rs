@@ -21,6 +21,7 @@ use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::ptr;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,9 @@ use parking_lot::Mutex;
 
 use super::ThreadCounts;
 use crate::mechanisms::disk::container::is_contained;
+use crate::mechanisms::process::NodeSetup;
 use crate::mechanisms::process::mark::VARIABLE;
+use crate::mechanisms::virtual_time::VirtualNode;
 
 /// The id and the start time of a process. Unlike the id alone, the pair is not reused.
 type Identity = (u32, u64);
@@ -49,6 +52,8 @@ pub(in crate::process) struct ProcessTree {
     namespace: Option<u64>,
     /// The mark as it appears in an environment: `NAME=value`.
     mark: Vec<u8>,
+    /// In virtual time, the supervisor knows the candidates, which saves a scan of the whole host.
+    virtual_node: Option<Arc<VirtualNode>>,
     state: Mutex<TreeState>,
 }
 
@@ -76,13 +81,15 @@ struct ProcStat {
 }
 
 impl ProcessTree {
-    pub fn new(first: u32, namespace: Option<&OwnedFd>, mark: String) -> ProcessTree {
+    pub fn new(first: u32, setup: &NodeSetup, mark: String) -> ProcessTree {
+        let namespace = setup.namespace.as_deref();
         let process = ProcStat::read(&format!("/proc/{first}"));
         ProcessTree {
             first,
             first_started: process.map_or(0, |process| process.started),
             mark: format!("{VARIABLE}={mark}").into_bytes(),
             namespace: namespace.and_then(|open| Some(fstat(open).ok()?.st_ino)),
+            virtual_node: setup.virtual_node.clone(),
             state: Mutex::default(),
         }
     }
@@ -206,8 +213,11 @@ impl ProcessTree {
 
     /// Scans `/proc`, remembers the node's processes, and returns those that are alive.
     fn living(&self) -> Vec<ProcStat> {
-        let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+        let known = self
+            .virtual_node
+            .as_ref()
+            .and_then(|it| it.processes().ok());
+        let pids = known.unwrap_or_else(list_all_pids).into_iter();
         let all = pids.filter_map(|pid| ProcStat::read(&format!("/proc/{pid}")));
         let all: Vec<ProcStat> = all.collect();
         let mut tree = self.state.lock();
@@ -239,6 +249,11 @@ impl TreeState {
         let own = self.old_limits.get(&process.identity());
         own.or_else(|| self.old_limits.values().max()).copied()
     }
+}
+
+fn list_all_pids() -> Vec<u32> {
+    let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
+    Vec::from_iter(folders.filter_map(|entry| entry.file_name().to_str()?.parse().ok()))
 }
 
 /// Selects the processes that have stopped while their parent has not.

@@ -4,7 +4,6 @@
 
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
 use super::ThreadCounts;
+use crate::process::NodeSetup;
 
 /// The initial size of the buffer for process ids.
 const SOME: usize = 64;
@@ -27,7 +27,7 @@ pub(in crate::process) struct ProcessTree {
 impl ProcessTree {
     /// Creates the tree of a node whose first process has the id `first`, which is also the id of
     /// its group. Only Linux uses the node's network namespace and its mark.
-    pub fn new(first: u32, _: Option<&OwnedFd>, _: String) -> ProcessTree {
+    pub fn new(first: u32, _: &NodeSetup, _: String) -> ProcessTree {
         ProcessTree {
             group: first,
             released: AtomicBool::new(false),

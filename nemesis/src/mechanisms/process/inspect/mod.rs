@@ -16,11 +16,12 @@ pub(super) struct ThreadCounts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::process::NodeSetup;
 
     #[test]
     fn this_process_is_in_its_group_and_runs() {
         let group = nix::unistd::getpgrp().as_raw() as u32;
-        let census = ProcessTree::new(group, None, String::new()).census();
+        let census = ProcessTree::new(group, &NodeSetup::default(), String::new()).census();
         assert!(census.processes >= 1);
         assert!(census.threads > census.stopped);
     }

@@ -61,9 +61,14 @@ impl Sandbox {
         }
         // The process adopts orphans, like the first process of a container, so that all its
         // descendants can be found.
-        prctl::set_child_subreaper(true)?;
+        set_adopts_orphans(true)?;
         die_with(self.harness, Signal::SIGKILL)
     }
+}
+
+/// Makes this process the new parent of those descendants whose parents end, or undoes that.
+pub(in crate::mechanisms::process) fn set_adopts_orphans(adopts: bool) -> io::Result<()> {
+    Ok(prctl::set_child_subreaper(adopts)?)
 }
 
 /// Makes the kernel send SIGHUP to a command when the thread that started it ends, so that the

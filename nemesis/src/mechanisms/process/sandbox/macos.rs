@@ -57,3 +57,8 @@ pub fn try_user() -> io::Result<()> {
 /// Does nothing, because macOS cannot end a command together with this process. After the harness
 /// is killed, such a command runs to its own end.
 pub fn end_with_parent(_: &mut Command) {}
+
+/// Fails, because on macOS only the first process adopts orphans.
+pub(in crate::mechanisms::process) fn set_adopts_orphans(_: bool) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -65,7 +65,7 @@ impl Supervisor {
         let Some(call) = id.call() else {
             return CONTINUE;
         };
-        if self.stop_writes_for_stall(id, call) {
+        if self.add_missing_filters(id, call) {
             return CONTINUE;
         }
         let [first, second, third, ..] = call.arguments();
@@ -83,6 +83,8 @@ impl Supervisor {
 
             SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg | SYS_accept
             | SYS_accept4 => self.handle_read(id, call),
+            // Every later node would inherit a filter of the harness, whose timeouts are long.
+            SYS_setsockopt if self.is_harness(id) => CONTINUE,
             SYS_setsockopt => self.stop_all_reads(id, call),
             SYS_open | SYS_openat => self.handle_open(id, call),
             SYS_connect => self.handle_connect(id, call),

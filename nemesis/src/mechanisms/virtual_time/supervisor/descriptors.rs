@@ -173,7 +173,12 @@ impl Supervisor {
     /// the thread is about to end.
     pub fn handle_blocked(&mut self, id: Tracee) -> Option<State> {
         let wait = match read_blocked_call(id) {
-            Some(call) if self.process_of(id).filters.add_read(call) => {
+            Some(call)
+                if self
+                    .process_of(id)
+                    .filters
+                    .add_read((call.number(), call.0.rip)) =>
+            {
                 return self.stop_blocked_read(id);
             }
             Some(call) if SENDS.contains(&call.number()) => self.prepare_blocked_send(id, call),

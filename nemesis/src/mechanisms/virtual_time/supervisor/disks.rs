@@ -17,7 +17,6 @@ use crate::vocabulary::Node;
 
 pub struct NodeDisk {
     model: FaultyDisk,
-    may_lose_power: bool,
     /// The stall that the node has not reached yet.
     stall: Option<Stall>,
     /// Chooses the changes that a power failure loses.
@@ -27,7 +26,6 @@ pub struct NodeDisk {
 impl NodeDisk {
     pub fn new(disk: VirtualDisk, seed: u64, node: Node) -> NodeDisk {
         NodeDisk {
-            may_lose_power: disk.may_lose_power,
             model: traced::model_of(disk.data, disk.may_lose_power),
             stall: None,
             rng: FaultRng(stream(seed, &format!("disk {node}"))),
@@ -36,7 +34,7 @@ impl NodeDisk {
 
     /// Returns whether the node's own filter lets writes pass that may have to hang.
     pub fn needs_writes(&self) -> bool {
-        !self.may_lose_power && self.stall.is_some()
+        self.stall.is_some() && !traced::stops_writes(&self.model)
     }
 
     pub fn note_restart(&mut self) {

@@ -10,7 +10,7 @@
 use nix::libc::*;
 
 use super::in_kernel::is_interrupted;
-use super::state::{State, Supervisor};
+use super::state::{HARNESS, Process, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use crate::mechanisms::call_filter::{CallFilter, Uses, WatchedCall};
 use crate::virtual_time::tracee::{Call, Stop, Tracee};
@@ -25,22 +25,27 @@ const READS: [c_long; 6] = [
     SYS_accept4,
 ];
 
+/// The most blocking reads that a node remembers. With random addresses, each would be new.
+const REMEMBERED_MAX: usize = 8;
+
+/// The number of a call, and its address in the program.
+pub type Place = (c_long, u64);
+
 /// The filters that a process has got since its start, or has inherited.
 #[derive(Clone, Default)]
 pub struct AddedFilters {
     /// True if all reads are stopped.
     reads: bool,
-    /// The numbers and places of single reads that are stopped.
-    places: Vec<(c_long, u64)>,
+    /// The single reads that are stopped.
+    places: Vec<Place>,
     writes: bool,
 }
 
 impl AddedFilters {
     /// Notes a filter for a call that has blocked. Returns false if the call is no read, or if it
     /// has blocked even though it was stopped.
-    pub fn add_read(&mut self, call: Call) -> bool {
-        let place = (call.number(), call.0.rip);
-        let is_new = READS.contains(&call.number()) && !self.reads && !self.places.contains(&place);
+    pub fn add_read(&mut self, place: Place) -> bool {
+        let is_new = READS.contains(&place.0) && !self.reads && !self.places.contains(&place);
         self.places.extend(is_new.then_some(place));
         is_new
     }
@@ -67,16 +72,32 @@ impl Supervisor {
         CONTINUE
     }
 
-    /// Stops the writes of a process whose node is to hang in one. Returns whether that is new, and
-    /// the thread will therefore make its call again.
-    pub fn stop_writes_for_stall(&mut self, id: Tracee, call: Call) -> bool {
-        let disk = self.group_of(id).disk.as_ref();
-        let is_new = disk.is_some_and(|it| it.needs_writes())
-            && !std::mem::replace(&mut self.process_of(id).filters.writes, true);
-        if is_new {
-            self.add_filter(id, call, crate::disk::traced::writes());
+    /// Adds the filters that a process lacks: for the reads in which its node has blocked before,
+    /// and for the writes of a node that is to hang in one. Returns whether there were any, and the
+    /// thread will therefore make its call again.
+    pub fn add_missing_filters(&mut self, id: Tracee, call: Call) -> bool {
+        let (process, node) = (self.thread(id).process, self.thread(id).group);
+        let group = &self.groups[usize::from(node)];
+        let Some(Process { filters, .. }) = self.processes.get_mut(&process.0) else {
+            return false;
+        };
+
+        let mut calls = Vec::new();
+        for &(number, address) in &group.blocking_reads {
+            if filters.add_read((number, address)) {
+                calls.push(WatchedCall(number, Uses::From(address)));
+            }
         }
-        is_new
+        let needs_writes = group.disk.as_ref().is_some_and(|it| it.needs_writes());
+        if needs_writes && !std::mem::replace(&mut filters.writes, true) {
+            calls.extend(crate::disk::traced::writes());
+        }
+
+        let is_any_missing = !calls.is_empty();
+        if is_any_missing {
+            self.add_filter(id, call, calls);
+        }
+        is_any_missing
     }
 
     /// Takes a thread out of the read in which it has blocked, and stops that read from now on. The
@@ -94,6 +115,12 @@ impl Supervisor {
         id.run_to_call_edge()?;
         let read = WatchedCall(end.number(), Uses::From(end.0.rip));
         self.add_filter(id, id.call()?, vec![read]);
+
+        let is_node = self.thread(id).group != HARNESS;
+        let remembered = &mut self.group_of(id).blocking_reads;
+        if is_node && remembered.len() < REMEMBERED_MAX {
+            remembered.push((end.number(), end.0.rip));
+        }
         Some(State::Woken(Stop::Interrupt, None))
     }
 

@@ -82,6 +82,7 @@ impl Supervisor {
             self.write_random_bytes(id, address, START_ENTROPY);
         }
 
+        self.ticker.hasten();
         let process = self.process_of(id);
         process.clock = Some(Rc::new(clock));
         process.descriptors.clear();

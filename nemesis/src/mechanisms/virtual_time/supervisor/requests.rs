@@ -41,6 +41,15 @@ impl Supervisor {
     fn carry_out(&mut self, id: Tracee, request: Request) -> Option<Vec<u8>> {
         match request {
             Request::Join(node) => self.join(id, node),
+            Request::NoteStart(node) => self
+                .group(node)
+                .disk
+                .iter_mut()
+                .for_each(NodeDisk::note_restart),
+            Request::ListProcesses(node) => {
+                let own = self.processes.iter().filter(|(_, it)| it.group == node);
+                return serde_json::to_vec(&Vec::from_iter(own.map(|(id, _)| id))).ok();
+            }
             Request::AddDisk(node, disk) => {
                 let seed = self.origin.seed;
                 self.group(node).disk = Some(NodeDisk::new(disk, seed, node));
@@ -80,9 +89,6 @@ impl Supervisor {
     fn join(&mut self, id: Tracee, node: Node) {
         self.thread(id).group = node;
         self.process_of(id).group = node;
-        if let Some(disk) = &mut self.group(node).disk {
-            disk.note_restart();
-        }
     }
 
     /// Parks the thread that drives the simulation. See `await_rest` of the harness.

@@ -19,7 +19,6 @@ use nix::unistd::{ForkResult, Pid, fork, pipe, read};
 use super::calls::watched_calls;
 use super::signals::RECEIVED;
 use super::state::Supervisor;
-use super::turn::TICK;
 use crate::mechanisms::call_filter::CallFilter;
 use crate::mechanisms::hangup;
 use crate::virtual_time::tracee::Tracee;
@@ -70,6 +69,7 @@ pub fn supervise(mut command: Command, origin: Origin) -> io::Result<i32> {
     let mut core = CpuSet::new();
     core.set(sched_getcpu()?)?;
     sched_setaffinity(Pid::this(), &core)?;
+    avoid_preemption();
     let ticks_per_10ns = measure_time_stamp_counter();
 
     command.env(SUPERVISED, "1");
@@ -108,6 +108,13 @@ pub fn supervise(mut command: Command, origin: Origin) -> io::Result<i32> {
     }
 }
 
+/// Keeps this process and its descendants from taking the core from the thread that wakes them, which
+/// is about to sleep anyway (`SCHED_BATCH` in `man 7 sched`). That saves a tenth of the time.
+fn avoid_preemption() {
+    // SAFETY: zeros are valid parameters, and the kernel only reads them. A failure only costs time.
+    unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed()) };
+}
+
 /// Waits until the other end of a pipe is closed.
 fn await_gate(gate: &OwnedFd) {
     while read(gate, &mut [0]) == Err(Errno::EINTR) {}
@@ -135,7 +142,7 @@ extern "C" fn note_signal(signal: c_int) {
     }
 }
 
-/// Starts the timer that interrupts the supervisor's waits, and takes the harness's signals.
+/// Takes the signals of the supervisor's timer, and those for the harness.
 fn prepare_supervisor() -> io::Result<()> {
     // The supervisor has a copy of many descriptors of every process.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
@@ -149,17 +156,6 @@ fn prepare_supervisor() -> io::Result<()> {
         // SAFETY: the handler only stores a number.
         unsafe { sigaction(signal, &action) }?;
     }
-
-    let interval = libc::timeval {
-        tv_sec: 0,
-        tv_usec: TICK / 1_000,
-    };
-    let timer = libc::itimerval {
-        it_interval: interval,
-        it_value: interval,
-    };
-    // SAFETY: the kernel reads one setting.
-    Errno::result(unsafe { libc::setitimer(libc::ITIMER_REAL, &timer, std::ptr::null_mut()) })?;
     Ok(())
 }
 

@@ -11,7 +11,8 @@ use nix::libc::c_int;
 use super::alarms::Alarm;
 use super::descriptors::Descriptor;
 use super::disks::NodeDisk;
-use super::filters::AddedFilters;
+use super::filters::{AddedFilters, Place};
+use super::ticker::Ticker;
 use super::turn::Patience;
 use super::waits::Wait;
 use crate::rng::{FaultRng, stream};
@@ -56,6 +57,9 @@ pub struct Supervisor {
     pub refusal: Option<String>,
     /// The rate of the processor's time stamp counter.
     pub ticks_per_10ns: i64,
+    pub ticker: Ticker,
+    /// The position of the thread that was last looked up. Most look-ups are for the same one.
+    last_found: usize,
 }
 
 /// The processes of one node, or those that belong to no node.
@@ -68,6 +72,8 @@ pub struct Group {
     /// Chooses among the threads that can run.
     pub order: FaultRng,
     pub disk: Option<NodeDisk>,
+    /// The first few reads in which the node has blocked. Its later processes will do the same.
+    pub blocking_reads: Vec<Place>,
 }
 
 pub struct Process {
@@ -166,11 +172,20 @@ impl Supervisor {
             has_new_stall: false,
             refusal: None,
             ticks_per_10ns,
+            ticker: Ticker::start(),
+            last_found: 0,
         }
     }
 
     pub fn find(&mut self, id: Tracee) -> Option<&mut Thread> {
-        self.threads.iter_mut().find(|thread| thread.id == id)
+        if self
+            .threads
+            .get(self.last_found)
+            .is_none_or(|it| it.id != id)
+        {
+            self.last_found = self.threads.iter().position(|thread| thread.id == id)?;
+        }
+        self.threads.get_mut(self.last_found)
     }
 
     /// Returns a thread that is known to exist, such as the one whose stop is being handled.
@@ -227,6 +242,7 @@ impl Group {
             entropy: FaultRng(stream(seed, &format!("entropy {node}"))),
             order: FaultRng(stream(seed, &format!("order {node}"))),
             disk: None,
+            blocking_reads: Vec::new(),
         }
     }
 }

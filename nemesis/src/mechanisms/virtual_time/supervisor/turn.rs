@@ -10,13 +10,11 @@ use nix::libc::{self, c_int};
 use super::in_kernel::end_untraced;
 use super::schedule::GRAIN;
 use super::state::{Resume, State, Supervisor, Time};
+use super::ticker::TICK;
 use super::waits::Wait;
 use crate::virtual_time::tracee::{self, Status, Stop, Tracee};
 
 const MILLISECOND: Time = 1_000_000;
-
-/// The interval of the supervisor's timer.
-pub const TICK: Time = 2 * MILLISECOND;
 
 /// The unit of the processor times in `/proc`.
 const STAT_TICK: Time = 10 * MILLISECOND;
@@ -206,11 +204,13 @@ impl Supervisor {
                     self.find(*id)?;
                 }
                 Err(Errno::EINTR) if self.is_blocked(*id) => {
+                    self.ticker.hasten();
                     if let Some(state) = self.handle_blocked(*id) {
                         return Some(state);
                     }
                 }
                 Err(Errno::EINTR) if computed.is_none() => {
+                    self.ticker.note_calm();
                     computed = self.interrupt_if_computing(*id, &mut first_ticks);
                 }
                 Err(Errno::EINTR) => {}
@@ -235,6 +235,7 @@ impl Supervisor {
         }
 
         thread.patience.is_computing = true;
+        self.ticker.hasten();
         id.interrupt();
         Some(time.max(TICK))
     }

@@ -12,8 +12,11 @@ use super::turn::{CONTINUE, Step};
 use crate::virtual_time::clock_page::{SECOND, STEADY_CLOCKS, WALL_CLOCKS, is_among};
 use crate::virtual_time::tracee::{Call, Tracee};
 
-/// The precision of the harness's coarse timers. Its threads poll logs and the like.
+/// The precision of the harness's coarse timeouts.
 const HARNESS_GRAIN: Time = SECOND / 5;
+
+/// The precision of its coarse sleeps, between which its threads poll logs and the like.
+const POLLING_GRAIN: Time = SECOND;
 
 /// A *nap* is a sleep that is too short for measuring time, like those of Go's monitor thread.
 const NAP_MAX: Time = SECOND / 2_000;
@@ -271,7 +274,10 @@ impl Supervisor {
         if !self.has_coarse_timers {
             GRAIN
         } else if self.is_harness(id) {
-            HARNESS_GRAIN
+            match condition {
+                Condition::Time | Condition::Event => POLLING_GRAIN,
+                _ => HARNESS_GRAIN,
+            }
         } else if is_nap && self.thread(id).group != HARNESS {
             NAP_GRAIN
         } else {

@@ -105,7 +105,10 @@ impl NodeCall<'_> {
 
         // If the node will append by itself, `NodeCall::end` keeps the recording locked until that
         // has happened, so that appends reach the file in the recorded order.
-        if matches!(writer, Writer::Node) && self.recording.size(id) > size_before {
+        if matches!(writer, Writer::Node)
+            && !self.runs_alone
+            && self.recording.size(id) > size_before
+        {
             self.growing = Some(GrowingFile {
                 file: File::open(file.proc_link()).ok()?,
                 size: self.recording.size(id),
@@ -132,6 +135,11 @@ impl NodeCall<'_> {
         offset: u64,
         bytes: &mut Vec<u8>,
     ) -> Option<Writer> {
+        // No other write can overtake this one, and the node makes it far faster by itself.
+        if self.runs_alone {
+            return Some(Writer::Node);
+        }
+
         // The node's file size limit would not apply to the harness, so the node makes a write
         // beyond that limit itself.
         let room = self.call.file_size_limit().saturating_sub(offset);
