@@ -10,9 +10,6 @@ use super::world::{Call, Key, Outcome, World};
 /// The number of calls after which a key is replaced, not counting those that fail at once.
 pub const CALLS_PER_KEY: u32 = 6;
 
-/// The most open calls at one node. More would only queue up behind a cut.
-const OPEN_CALLS_MAX: usize = 2;
-
 #[derive(Default)]
 pub struct Calls {
     /// The keys in use, each with its number of calls.
@@ -35,7 +32,8 @@ impl<W: World> Player<W> {
     }
 
     pub(super) fn can_call(&self, node: Node) -> bool {
-        self.faults.paused != Some(node) && self.world.count_open_calls(node) < OPEN_CALLS_MAX
+        self.faults.paused != Some(node)
+            && self.world.count_open_calls(node) < self.recipe.open_calls
     }
 
     /// Calls a node on the active key at this position, unless the node is busy. The key is first

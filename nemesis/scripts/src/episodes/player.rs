@@ -33,6 +33,8 @@ pub struct Player<W: World> {
     pub(super) faults: Faults,
     /// The victims of the last step, even if no cut was allowed.
     pub(super) victims: Vec<Node>,
+    /// The node that the last step has singled out as the next victim. See `Aim`.
+    pub(super) aimed_at: Option<Node>,
     /// The stale streams that may arrive, whatever is cut.
     pub(super) released: BTreeSet<W::Stream>,
     /// The number of chunks that had been sent when the current step began.
@@ -53,6 +55,7 @@ impl<W: World> Player<W> {
             rng: rng_of(seed, 0, "failover"),
             faults: Faults::default(),
             victims: Vec::new(),
+            aimed_at: None,
             released: BTreeSet::new(),
             sent_before_step: 0,
             senders: BTreeMap::new(),
@@ -90,6 +93,7 @@ impl<W: World> Player<W> {
                 _ => self.walk(step == 1),
             }
         }
+        self.aimed_at = None;
         for audit in 1..=AUDITS {
             self.begin_part(number, &format!("audit {audit}"));
             self.audit();
@@ -180,6 +184,8 @@ impl<W: World> Player<W> {
             victims.retain(|node| !self.victims.contains(node));
         }
         victims.shuffle(&mut self.rng);
+        let aimed_at = self.aimed_at.take();
+        victims.sort_by_key(|node| Some(*node) != aimed_at);
 
         let most = (among.len().saturating_sub(1) / 2).max(1);
         victims.truncate(one_of(&mut self.rng, &[1, most, most]));

@@ -17,7 +17,8 @@ pub enum Kind {
     /// a late vote in Raft was found four times less often.
     Late,
     /// Nodes restart while the cut moves. With any node as the one to restart, instead of the one
-    /// that two successive majorities share, three mistakes were found half as often.
+    /// that two successive majorities share, three mistakes were found half as often. With a
+    /// restart in every step instead of every third, a vote that is not saved rose threefold.
     Crash,
     /// Every step draws its own cut and its own fates.
     Mixed,
@@ -39,12 +40,32 @@ pub enum Fate {
     Sever,
 }
 
+const DELIVER: &[Fate] = &[Fate::Deliver];
+const RESET: &[Fate] = &[Fate::Reset];
+const SEVER: &[Fate] = &[Fate::Sever];
+const ALL_FATES: &[Fate] = &[Fate::Deliver, Fate::Reset, Fate::Sever];
+
+/// The usual jump of the time. With 0.5 to 1.5, three mistakes fell at least fourfold.
+const LEAP: Range<f64> = 0.05..0.7;
+
+/// The node that a step cuts off, in terms of the last message that the step before has delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aim {
+    Anyone,
+    /// The sender may just have got a promise. A recovery from a stale peer rose from 135 to 213.
+    Sender,
+    /// The receiver is in the middle of an exchange. A promise that an acceptor of CASPaxos does
+    /// not raise rose from 6 to 11.
+    Receiver,
+}
+
 /// The numbers of one episode. A `share` is a probability, and times are in units of the failover.
 #[derive(Clone, Debug)]
 pub struct Recipe {
     pub kind: Kind,
     pub steps: u32,
     pub fates: &'static [Fate],
+    pub aim: Aim,
     pub restart_share: f64,
     pub pause_share: f64,
     /// The jump of the time at the start of each step. It makes timers fire together. But a lease
@@ -61,6 +82,8 @@ pub struct Recipe {
     pub bursts: usize,
     /// The share of calls among the events when nothing can be delivered.
     pub idle_call_share: f64,
+    /// The most open calls at one node. More mostly queue up behind a cut.
+    pub open_calls: usize,
     pub keys: usize,
     pub read_share: f64,
     /// The share of compare-and-sets among changes. They show a forgotten promise twenty times as
@@ -68,14 +91,14 @@ pub struct Recipe {
     pub swap_share: f64,
 }
 
-/// The kinds of a cluster, with their weights. A load costs as much as twenty other episodes.
+/// The kinds of a cluster, with their weights. A load costs as much as forty other episodes.
 const KINDS: [(Kind, u32); 6] = [
-    (Kind::Late, 46),
-    (Kind::Crash, 20),
-    (Kind::Mixed, 16),
-    (Kind::Takeover, 12),
-    (Kind::Outage, 5),
-    (Kind::Load, 1),
+    (Kind::Late, 520),
+    (Kind::Crash, 200),
+    (Kind::Takeover, 150),
+    (Kind::Mixed, 80),
+    (Kind::Outage, 46),
+    (Kind::Load, 4),
 ];
 
 /// The kinds of a system with only one node.
@@ -86,8 +109,8 @@ pub fn rng_of(seed: u64, episode: u32, part: &str) -> ChaCha8Rng {
     stream(seed, &format!("episode {episode} {part}"))
 }
 
-pub fn one_of<T: Copy>(rng: &mut ChaCha8Rng, all: &[T]) -> T {
-    all[rng.random_range(0..all.len())]
+pub fn one_of<T: Clone>(rng: &mut ChaCha8Rng, all: &[T]) -> T {
+    all.choose(rng).expect("there is a choice").clone()
 }
 
 /// Returns a number whose logarithm is spread evenly.
@@ -111,50 +134,63 @@ impl Recipe {
         let drawn = kinds.choose_weighted(rng, |(_, weight)| *weight);
         let (kind, _) = *drawn.expect("the weights are positive");
 
-        let has_leaps = rng.random_ratio(2, 3);
         let usual = Recipe {
             kind,
-            steps: one_of(rng, &[3, 6]),
-            fates: &[Fate::Sever],
+            steps: one_of(rng, &[4, 6, 8]),
+            fates: one_of(rng, &[SEVER, SEVER, SEVER, DELIVER]),
+            aim: one_of(rng, &[Aim::Anyone, Aim::Receiver, Aim::Receiver]),
             restart_share: 0.0,
             pause_share: 0.0,
-            leap: has_leaps.then_some(0.05..0.7),
-            ending_delivery_share: one_of(rng, &[0.02, 0.05, 0.1]),
+            leap: rng.random_ratio(5, 6).then_some(LEAP),
+            ending_delivery_share: one_of(rng, &[0.03, 0.06]),
             ending_success_share: one_of(rng, &[0.3, 1.0]),
-            mean_step_time: one_of(rng, &[0.5, 2.0]),
-            release_share: one_of(rng, &[0.5, 1.0]),
-            bursts: one_of(rng, &[0, 1, 2]),
-            idle_call_share: one_of(rng, &[0.1, 0.5]),
-            keys: one_of(rng, &[2, 4]),
-            read_share: one_of(rng, &[0.1, 0.5]),
-            swap_share: one_of(rng, &[1.0, 1.0, 0.5]),
+            mean_step_time: one_of(rng, &[1.0, 2.0, 3.0]),
+            release_share: one_of(rng, &[0.5, 1.0, 1.0]),
+            bursts: one_of(rng, &[0, 0, 1]),
+            idle_call_share: 0.5,
+            open_calls: one_of(rng, &[1, 1, 2]),
+            keys: 2,
+            read_share: one_of(rng, &[0.1, 0.1, 0.3]),
+            swap_share: one_of(rng, &[1.0, 1.0, 1.0, 0.5]),
         };
         match kind {
             Kind::Late => usual,
             Kind::Crash => Recipe {
-                steps: one_of(rng, &[6, 12]),
-                fates: one_of(rng, &[&[Fate::Deliver], &[Fate::Reset]]),
-                restart_share: 0.5,
+                steps: one_of(rng, &[8, 12]),
+                fates: one_of(rng, &[DELIVER, RESET]),
+                aim: one_of(rng, &[Aim::Anyone, Aim::Sender]),
+                restart_share: 1.0,
                 pause_share: one_of(rng, &[0.0, 0.3]),
-                ending_delivery_share: one_of(rng, &[0.05, 0.1, 0.2]),
+                leap: Some(one_of(rng, &[LEAP, 0.01..0.1])),
+                ending_delivery_share: one_of(rng, &[0.05, 0.1]),
+                mean_step_time: one_of(rng, &[1.0, 2.0]),
+                release_share: 1.0,
+                bursts: one_of(rng, &[1, 2]),
                 ..usual
             },
             Kind::Mixed => Recipe {
                 steps: one_of(rng, &[3, 6, 12]),
-                fates: &[Fate::Deliver, Fate::Reset, Fate::Sever],
+                fates: ALL_FATES,
+                aim: Aim::Anyone,
                 restart_share: one_of(rng, &[0.0, 0.15]),
                 pause_share: one_of(rng, &[0.0, 0.3]),
-                leap: has_leaps.then_some(0.005..2.0),
+                leap: rng.random_ratio(2, 3).then_some(0.005..2.0),
                 ending_delivery_share: one_of(rng, &[0.0, 0.03, 0.1]),
+                mean_step_time: one_of(rng, &[0.5, 2.0]),
+                bursts: one_of(rng, &[0, 1, 2]),
+                open_calls: 2,
+                read_share: one_of(rng, &[0.1, 0.5]),
                 ..usual
             },
             Kind::Takeover => Recipe {
                 steps: 3,
-                fates: &[Fate::Deliver, Fate::Reset, Fate::Sever],
+                fates: ALL_FATES,
                 ..usual
             },
             Kind::Outage | Kind::Load => Recipe {
                 steps: if kind == Kind::Load { 1 } else { 2 },
+                open_calls: 2,
+                keys: one_of(rng, &[2, 4]),
                 read_share: 0.1,
                 swap_share: 0.5,
                 ..usual

@@ -5,11 +5,11 @@ use tribunal_nemesis::Node;
 
 use super::calls::CALLS_PER_KEY;
 use super::player::{CHUNKS_MAX, Player};
-use super::recipe::{Kind, log_uniform, one_of};
+use super::recipe::{Aim, Kind, log_uniform, one_of};
 use super::world::{Cut, CutShape, Faults, Outcome, World};
 
 /// The share of events in which a timer comes before the chunks that could be delivered.
-const EARLY_TIMER_SHARE: f64 = 0.03;
+const EARLY_TIMER_SHARE: f64 = 0.02;
 
 /// The share of calls among the events while chunks can be delivered.
 const BUSY_CALL_SHARE: f64 = 0.1;
@@ -117,6 +117,11 @@ impl<W: World> Player<W> {
             } else if let Some(held) = chosen {
                 chunks += 1;
                 self.world.deliver(held.stream);
+                self.aimed_at = match self.recipe.aim {
+                    Aim::Sender if !held.is_orphan => Some(held.from),
+                    Aim::Receiver if !held.is_orphan => Some(held.to),
+                    _ => None,
+                };
                 is_over =
                     !held.is_orphan && self.rng.random_bool(self.recipe.ending_delivery_share);
             } else {
