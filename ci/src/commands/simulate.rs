@@ -62,7 +62,8 @@ pub struct SimulateArgs {
     /// Run N seeds, from `--seed` or from 1
     #[arg(long, value_name = "N", value_parser = in_range(1..=u64::MAX), conflicts_with = "seeds")]
     pub seed_count: Option<u64>,
-    /// Faults to inject, as in kill,partition, none, or all that the system has [default: all]
+    /// Faults to inject, as in kill,partition, none, or all that the system has [default: all
+    /// for a model; for processes, those of `run`]
     #[arg(long, short, value_name = "LIST|all|none")]
     pub faults: Option<String>,
     /// Operations that clients perform: a workload that `run` accepts for this system [default: each
@@ -277,6 +278,11 @@ fn progress_text(
     }
 }
 
+/// Returns the number of seeds that this host can play at once.
+pub fn count_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
 const ALL: &str = "all";
 const NONE: &str = "none";
 
@@ -440,12 +446,11 @@ impl ModelArgs {
         if let Some(bug) = &self.bug {
             lookup::bug(system.name(), system.bugs(), bug)?;
         }
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(SimulateOptions {
             bug: self.bug.clone(),
             seeds: self.chosen_seeds(),
             timeout: self.timeout.map(|Time(timeout)| timeout),
-            threads: self.threads.map_or(cores, usize::from),
+            threads: self.threads.map_or_else(count_cores, usize::from),
         })
     }
 

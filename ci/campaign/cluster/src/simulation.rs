@@ -51,16 +51,11 @@ pub(crate) fn enter(plan: &Plan, simulation: &Simulation, net_use: NetUse) -> an
         process::exit(run_again(&plan.system)?);
     }
 
-    let mut arguments = std::env::args_os();
-    let mut harness = Command::new(std::env::current_exe()?);
-    harness
-        .arg0(arguments.next().unwrap_or_default())
-        .args(arguments);
     let origin = Origin {
         seed: plan.seed,
         time_of_day: simulation.time_of_day(),
     };
-    match virtual_time::supervise(harness, origin) {
+    match virtual_time::supervise(this_command()?, origin) {
         Ok(code) => process::exit(code),
         Err(error) if error.kind() == ErrorKind::Unsupported => Err(refusal(
             &plan.system,
@@ -68,6 +63,15 @@ pub(crate) fn enter(plan: &Plan, simulation: &Simulation, net_use: NetUse) -> an
         )),
         Err(error) => Err(error).context("run in virtual time"),
     }
+}
+
+/// Returns the command that has started this process.
+pub fn this_command() -> std::io::Result<Command> {
+    let mut arguments = std::env::args_os();
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg0(arguments.next().unwrap_or_default());
+    command.args(arguments);
+    Ok(command)
 }
 
 /// Keeps the calling thread, and the runs that it starts, on a core of their own: the one with this

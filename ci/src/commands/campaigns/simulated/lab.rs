@@ -6,7 +6,7 @@
 use std::env;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -20,7 +20,7 @@ use tokio::runtime::Runtime;
 use tribunal_campaign::block_on;
 use tribunal_campaign::run::FaultSource;
 use tribunal_cluster::progress::RunProgress;
-use tribunal_cluster::simulation::{lacking, pin_to_core};
+use tribunal_cluster::simulation::{lacking, pin_to_core, this_command};
 use tribunal_cluster::{NetUse, prepare_machine};
 use tribunal_nemesis::process::end_with_parent;
 use tribunal_plan::simulation::{Simulation, TRY_VARIABLE, refusal};
@@ -179,11 +179,7 @@ impl Lab {
 
     /// Runs a job. Returns `None` if the lab was stopped before the run had a folder.
     pub fn play(&self, job: &Job) -> anyhow::Result<Option<Played>> {
-        let mut arguments = env::args_os();
-        let mut command = Command::new(env::current_exe()?);
-        command
-            .arg0(arguments.next().unwrap_or_default())
-            .args(arguments);
+        let mut command = this_command()?;
         command
             .env(TRY_VARIABLE, serde_json::to_string(job)?)
             .process_group(0);
@@ -228,11 +224,6 @@ impl Lab {
     pub fn discard(&self, played: &Played) {
         folder::remove(&self.out, &played.run);
     }
-}
-
-/// Returns the number of runs that this host can have at once.
-pub fn count_cores() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn read_all(pipe: Option<impl std::io::Read>) -> String {

@@ -17,8 +17,9 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, wrap_beside};
 use tribunal_terminal::units::{HumanTime, plural};
 
-use super::lab::{Lab, Played, count_cores};
+use super::lab::{Lab, Played};
 use crate::commands::campaigns::{ReplayArgs, single};
+use crate::commands::simulate::count_cores;
 
 /// The number of times that the second run repeats the episode, and the time that it may add.
 const LOOPS: usize = 100;

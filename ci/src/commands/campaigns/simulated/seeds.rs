@@ -20,9 +20,9 @@ use tribunal_terminal::exit::{Conclusion, usage};
 use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, wrap_beside};
 use tribunal_terminal::units::{HumanTime, plural};
 
-use super::lab::{Job, Lab, Played, count_cores};
+use super::lab::{Job, Lab, Played};
 use crate::commands::campaigns::args::CampaignArgs;
-use crate::commands::simulate::SimulateArgs;
+use crate::commands::simulate::{SimulateArgs, count_cores};
 
 /// The episodes of one seed. The start of a cluster then takes little of the time, and a replay
 /// still takes less than a minute.
@@ -226,10 +226,11 @@ impl SeedsReport {
         } else {
             self.notes.retain(|note| notes.contains(note));
         }
-        let faults = played.json["faults"].as_array().into_iter().flatten();
-        for fault in faults.filter(|fault| fault["effective"] == true) {
-            let kind = fault["fault"].as_str().unwrap_or_default().to_owned();
-            *self.effective_faults.entry(kind).or_default() += 1;
+        for fault in saved.faults.iter().filter(|fault| fault.effective) {
+            *self
+                .effective_faults
+                .entry(fault.fault.clone())
+                .or_default() += 1;
         }
 
         self.seeds.push(seed);

@@ -17,9 +17,10 @@ use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, shell_pat
 use tribunal_terminal::program;
 use tribunal_terminal::units::{HumanTime, plural};
 
-use super::lab::{Lab, Played, count_cores};
+use super::lab::{Lab, Played};
 use crate::commands::campaigns::shrink::{Target, failed_check};
 use crate::commands::campaigns::{ShrinkArgs, single};
+use crate::commands::simulate::count_cores;
 
 /// The number of episodes up to which single ones and single steps are removed. With more, that
 /// would take many long runs.
