@@ -287,6 +287,9 @@ impl StreamNetwork {
                     bytes += size;
                 }
             }
+            // Responses must wait for the next round. A device that has a delayed acknowledgement,
+            // which depends on real time, would otherwise get ahead of the others.
+            self.write_packets();
         }
         self.buffer = buffer;
         Ok(self.outbox.waking > waking_before || bytes >= FULL_BUFFER)
@@ -314,7 +317,8 @@ impl StreamNetwork {
     fn hold_datagram(&mut self, link: Link, packet: &[u8]) {
         let mut on_link = self.datagrams.iter().filter(|(_, it)| it.link == link);
         if let Some((&oldest, _)) = on_link.nth_back(DATAGRAMS_MAX - 1) {
-            self.reset(StreamId(oldest, Side::Caller));
+            self.datagrams.remove(&oldest);
+            self.update_lists(oldest);
         }
 
         let datagram = Datagram {
@@ -339,7 +343,7 @@ impl StreamNetwork {
                 self.change(id.0, |connection, outbox| {
                     connection.receive(id.1, &header, data, outbox);
                 });
-                self.flush(id.0);
+                self.update_lists(id.0);
             }
             (known, Some(to)) if is_call => {
                 // The caller uses the port of a connection that it has forgotten.
@@ -357,7 +361,6 @@ impl StreamNetwork {
                 self.outbox.waking += 1;
             }
         }
-        self.write_packets();
     }
 
     fn open(&mut self, link: Link, call: &TcpHeader) {
@@ -376,9 +379,13 @@ impl StreamNetwork {
         }
     }
 
-    /// Brings the lists up to date after a change to a connection or a datagram, and sends the
-    /// packets that it has caused.
+    /// Finishes a change to a connection or a datagram, and sends the packets that it has caused.
     fn flush(&mut self, serial: u64) {
+        self.update_lists(serial);
+        self.write_packets();
+    }
+
+    fn update_lists(&mut self, serial: u64) {
         for side in Side::BOTH {
             let id = StreamId(serial, side);
             let is_held = self
@@ -399,7 +406,6 @@ impl StreamNetwork {
         {
             self.forget(serial);
         }
-        self.write_packets();
     }
 
     fn forget(&mut self, serial: u64) {
