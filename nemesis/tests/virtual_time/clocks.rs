@@ -105,3 +105,30 @@ fn a_wait_without_a_virtual_form_is_refused_by_name() {
     assert_eq!(output.status.code(), Some(REFUSED), "{errors}");
     assert!(errors.contains("uses a sleep on a clock of processor time"));
 }
+
+#[test]
+fn a_file_ages_in_virtual_time() {
+    in_virtual_time(|| {
+        let files = [(); 2].map(|()| tempfile::tempfile().unwrap());
+        let age = || {
+            files[0]
+                .metadata()
+                .unwrap()
+                .modified()
+                .unwrap()
+                .elapsed()
+                .unwrap()
+        };
+        assert!(age() < Duration::from_secs(1), "{:?}", age());
+
+        std::thread::sleep(HOUR);
+        assert_eq!(age().as_secs(), HOUR.as_secs());
+        let seconds = nix::sys::stat::fstat(&files[0]).unwrap().st_mtime;
+        assert_eq!(seconds as u64, TIME_OF_DAY.as_secs());
+
+        // A time that the program has chosen stays as it is.
+        let chosen = std::time::UNIX_EPOCH + TIME_OF_DAY - HOUR;
+        files[1].set_modified(chosen).unwrap();
+        assert_eq!(files[1].metadata().unwrap().modified().unwrap(), chosen);
+    });
+}

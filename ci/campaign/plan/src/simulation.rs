@@ -53,7 +53,7 @@ impl Simulation {
 }
 
 /// Returns the default for `Simulation::day`. A fixed day would invalidate the user's certificates,
-/// and with an earlier one, the real times of new files would lie in the future.
+/// and with an earlier one, the times of files from before the run might lie in the future.
 fn tomorrow() -> u32 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     (now.unwrap_or_default().as_secs() / DAY.as_secs()) as u32 + 1

@@ -16,6 +16,7 @@
 //! | `waits`, `futex`, `descriptors` | the calls that wait, and the events that end their waits |
 //! | `in_kernel` | the waits that only the kernel can end |
 //! | `clocks`, `alarms` | reads of clocks and random bytes; timers that ring by themselves |
+//! | `file_times` | the times of files |
 //! | `signals` | wakes the threads that have received a signal |
 //! | `lifecycle` | births, execs and ends |
 //! | `requests`, `disks` | the requests of the harness; the calls of nodes on their files |
@@ -26,6 +27,7 @@ mod calls;
 mod clocks;
 mod descriptors;
 mod disks;
+mod file_times;
 mod filters;
 mod futex;
 mod in_kernel;

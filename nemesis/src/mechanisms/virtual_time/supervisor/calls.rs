@@ -5,6 +5,7 @@
 
 use nix::libc::*;
 
+use super::file_times::STATS;
 use super::state::{Disturbance, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Timeout};
@@ -131,6 +132,7 @@ impl Supervisor {
             }
 
             SYS_clock_gettime | SYS_gettimeofday | SYS_time => self.read_clock(id, call),
+            number if STATS.contains(&number) => self.handle_stat(id, call),
             SYS_getrandom => self.give_random_bytes(id, call, first, second),
             SYS_alarm | SYS_setitimer | SYS_getitimer | SYS_timerfd_settime
             | SYS_timerfd_gettime | SYS_timer_create | SYS_timer_settime | SYS_timer_gettime

@@ -9,6 +9,7 @@
 
 use nix::libc::*;
 
+use super::file_times::STATS;
 use super::in_kernel::is_interrupted;
 use super::state::{HARNESS, Process, State, Supervisor};
 use super::turn::{CONTINUE, Step};
@@ -39,6 +40,7 @@ pub struct AddedFilters {
     /// The single reads that are stopped.
     places: Vec<Place>,
     writes: bool,
+    stats: bool,
 }
 
 impl AddedFilters {
@@ -73,8 +75,8 @@ impl Supervisor {
     }
 
     /// Adds the filters that a process lacks: for the reads in which its node has blocked before,
-    /// and for the writes of a node that is to hang in one. Returns whether there were any, and the
-    /// thread will therefore make its call again.
+    /// for the writes of a node that is to hang in one, and for the times of files. Returns whether
+    /// there were any, and the thread will therefore make its call again.
     pub fn add_missing_filters(&mut self, id: Tracee, call: Call) -> bool {
         let (process, node) = (self.thread(id).process, self.thread(id).group);
         let group = &self.groups[usize::from(node)];
@@ -91,6 +93,10 @@ impl Supervisor {
         let needs_writes = group.disk.as_ref().is_some_and(|it| it.needs_writes());
         if needs_writes && !std::mem::replace(&mut filters.writes, true) {
             calls.extend(crate::disk::traced::writes());
+        }
+        // The harness has the real time of day, like its files.
+        if process != self.root && !std::mem::replace(&mut filters.stats, true) {
+            calls.extend(STATS.map(|number| WatchedCall(number, Uses::All)));
         }
 
         let is_any_missing = !calls.is_empty();

@@ -11,6 +11,7 @@ use nix::libc::c_int;
 use super::alarms::Alarm;
 use super::descriptors::Descriptor;
 use super::disks::NodeDisk;
+use super::file_times::FileTimes;
 use super::filters::{AddedFilters, Place};
 use super::ticker::Ticker;
 use super::turn::Patience;
@@ -58,6 +59,7 @@ pub struct Supervisor {
     /// The rate of the processor's time stamp counter.
     pub ticks_per_10ns: i64,
     pub ticker: Ticker,
+    pub file_times: FileTimes,
     /// The position of the thread that was last looked up. Most look-ups are for the same one.
     last_found: usize,
 }
@@ -173,6 +175,7 @@ impl Supervisor {
             refusal: None,
             ticks_per_10ns,
             ticker: Ticker::start(),
+            file_times: FileTimes::new(),
             last_found: 0,
         }
     }

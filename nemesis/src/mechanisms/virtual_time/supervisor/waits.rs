@@ -21,8 +21,8 @@ const POLLING_GRAIN: Time = SECOND;
 /// A *nap* is a sleep that is too short for measuring time, like those of Go's monitor thread.
 const NAP_MAX: Time = SECOND / 2_000;
 
-/// The precision of coarse naps, which is like that of a kernel without high-resolution timers.
-const NAP_GRAIN: Time = SECOND / 25;
+/// The precision of coarse naps. With 40 ms, etcd needed a tenth more stops.
+const NAP_GRAIN: Time = SECOND / 10;
 
 /// A call that waits.
 pub struct Wait {
