@@ -1,7 +1,10 @@
 """Registers at n1, which every node asks in datagrams. Without arguments, this is their driver."""
 
 import ctypes
+import gc
 import json
+import os
+import random
 import socket
 import socketserver
 import sys
@@ -10,6 +13,7 @@ import time
 
 PORT = 7000
 IO_URING_SETUP = 425
+STARTED = time.monotonic()
 
 
 def drive():
@@ -38,6 +42,11 @@ def keep_registers(inbox):
 def serve(quirk, address, keeper):
     if quirk == "io-uring":
         ctypes.CDLL(None).syscall(IO_URING_SETUP, 1, ctypes.create_string_buffer(120))
+
+    if quirk == "notes-starts":
+        start = [random.random(), STARTED, os.getpgrp() == os.getpid(), gc.get_freeze_count() > 1000]
+        with open(os.path.join(os.path.dirname(__file__), "starts"), "a") as starts:
+            print(json.dumps([address, *start]), file=starts)
 
     class Front(socketserver.StreamRequestHandler):
         def handle(self):

@@ -119,6 +119,33 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs user namespaces and ptrace"]
+    fn each_start_of_python_has_its_own_luck_and_time_with_or_without_a_template() {
+        for has_template in [true, false] {
+            let folder = TestFolder::new();
+            let campaign = campaign_with(&folder, "notes-starts");
+            if !has_template {
+                // This hides a standard module.
+                fs::write(folder.path().join("wave.py"), "").unwrap();
+            }
+            simulate(&folder, &campaign, "--seed 1 --faults kill");
+
+            let starts = fs::read_to_string(folder.path().join("starts")).unwrap();
+            let starts = starts
+                .lines()
+                .map(|line| serde_json::from_str(line).unwrap());
+            let starts: Vec<(String, f64, f64, bool, bool)> = starts.collect();
+            assert!(starts.len() > 3, "{starts:?}");
+            for (index, (_, luck, time, leads_group, is_copy)) in starts.iter().enumerate() {
+                assert!(*leads_group);
+                assert_eq!(*is_copy, has_template);
+                let is_new = |it: &(_, f64, f64, _, _)| it.1 != *luck && it.2 != *time;
+                assert!(starts[..index].iter().all(is_new), "{starts:?}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "needs user namespaces and ptrace"]
     fn a_program_with_io_uring_is_refused_with_that_name() {
         let folder = TestFolder::new();
         let campaign = campaign_with(&folder, "io-uring");

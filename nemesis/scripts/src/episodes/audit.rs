@@ -42,9 +42,8 @@ impl<W: World> Player<W> {
             && self.is_before(until)
             && chunks < CHUNKS_MAX
         {
-            if let Some(held) = self.choose_stream() {
-                chunks += 1;
-                self.world.deliver(held.stream);
+            if let streams @ 1.. = self.flush_open() {
+                chunks += streams;
             } else if open_read.is_none()
                 && let Some(number) = self.world.call(node, Call::Read, key)
             {

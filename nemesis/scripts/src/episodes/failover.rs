@@ -74,7 +74,7 @@ impl<W: World> Player<W> {
 
             // The write may have ended at once.
             if !self.has_outcomes() {
-                self.deliver_or_wait(next_write);
+                self.flush_or_wait(next_write);
             }
             let mut outcomes = self.take_outcomes().into_iter();
             if outcomes.any(|(call, outcome)| outcome == Outcome::Ok && writes.contains(&call)) {

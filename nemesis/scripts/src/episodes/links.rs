@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
+use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::player::Player;
 use super::recipe::{Fate, one_of};
@@ -33,22 +34,38 @@ impl<W: World> Player<W> {
         self.faults.paused != Some(held.to) && (!is_held || self.released.contains(&held.stream))
     }
 
-    /// Returns a random stream that may deliver.
-    pub(super) fn choose_stream(&mut self) -> Option<Held<W::Stream>> {
+    fn list_open(&self) -> Vec<Held<W::Stream>> {
         let mut open = self.world.held();
         open.retain(|held| self.is_open(held));
-        (!open.is_empty()).then(|| one_of(&mut self.rng, &open))
+        open
     }
 
-    /// Delivers a random chunk, and returns true. If there is none, waits for the next event.
-    pub(super) fn deliver_or_wait(&mut self, until: Duration) -> bool {
-        let Some(held) = self.choose_stream() else {
+    /// Returns a random stream that may deliver.
+    pub(super) fn choose_stream(&mut self) -> Option<Held<W::Stream>> {
+        let open = self.list_open();
+        open.choose(&mut self.rng).copied()
+    }
+
+    /// Delivers all that may be delivered, and returns the number of these streams. That is far
+    /// cheaper than one chunk after another, where their order is not what a step is about.
+    pub(super) fn flush_open(&mut self) -> u32 {
+        let mut open = self.list_open();
+        open.shuffle(&mut self.rng);
+        for held in &open {
+            *self.senders.entry(held.from).or_default() += 1;
+        }
+        let streams = Vec::from_iter(open.iter().map(|held| held.stream));
+        self.world.flush(&streams);
+        streams.len() as u32
+    }
+
+    /// Like `flush_open`, but waits for the next event if there is nothing to deliver.
+    pub(super) fn flush_or_wait(&mut self, until: Duration) -> u32 {
+        let streams = self.flush_open();
+        if streams == 0 {
             self.world.wait(until);
-            return false;
-        };
-        *self.senders.entry(held.from).or_default() += 1;
-        self.world.deliver(held.stream);
-        true
+        }
+        streams
     }
 
     /// Releases this share of the stale streams.
@@ -57,23 +74,23 @@ impl<W: World> Player<W> {
         self.released
             .retain(|stream| all.iter().any(|it| it.stream == *stream));
 
-        let mut kept = 0;
+        let mut kept = Vec::new();
         for held in all.iter().rev() {
             if !self.cast.may_delay || !self.is_stale(held) {
                 continue;
             }
             if self.rng.random_bool(share) {
                 self.released.insert(held.stream);
-            } else if kept < STALE_MAX {
-                kept += 1;
             } else {
-                self.world.reset(held.stream);
+                kept.push(held.stream);
             }
         }
+        self.world.reset(kept.get(STALE_MAX..).unwrap_or_default());
     }
 
     /// Gives a fate to each stream with data that the former cut has blocked, and that is open now.
     pub(super) fn decide_fates(&mut self, former: &Cut) {
+        let (mut reset, mut severed) = (Vec::new(), Vec::new());
         for held in self.world.held() {
             let was_blocked = former.blocks(held.from, held.to);
             let is_blocked = self
@@ -86,19 +103,20 @@ impl<W: World> Player<W> {
             }
             match one_of(&mut self.rng, self.recipe.fates) {
                 Fate::Deliver => {}
-                Fate::Reset => self.world.reset(held.stream),
-                Fate::Sever => self.world.sever(held.stream),
+                Fate::Reset => reset.push(held.stream),
+                Fate::Sever => severed.push(held.stream),
             }
         }
+        self.world.reset(&reset);
+        self.world.sever(&severed);
     }
 
     /// Delivers the ends and resets that are first in their streams, whatever is cut. A sender
     /// would otherwise lose its next messages to a connection that is long gone.
     pub(super) fn deliver_ends(&mut self) {
-        for held in self.world.held() {
-            if !held.has_data && self.faults.paused != Some(held.to) {
-                self.world.deliver(held.stream);
-            }
-        }
+        let mut ends = self.world.held();
+        ends.retain(|held| !held.has_data && self.faults.paused != Some(held.to));
+        self.world
+            .flush(&Vec::from_iter(ends.iter().map(|held| held.stream)));
     }
 }

@@ -17,8 +17,9 @@ const CALLS_PER_KEY: u32 = 12;
 /// The time after which a load gives up on a cluster without a success, in units of the failover.
 const SILENCE_MAX: f64 = 4.0;
 
-/// The time for which a load goes on while a node hangs, in the same units.
-const STALL_TIME: f64 = 0.1;
+/// The time for which a load goes on while a node hangs, in the same units. Go needs two coarse
+/// naps to let its other goroutines run.
+const STALL_TIME: f64 = 0.25;
 
 /// The most events for each call that a load wants to succeed. Nodes may talk without end.
 const EVENTS_PER_CALL_MAX: u32 = 100;
@@ -92,7 +93,7 @@ impl<W: World> Player<W> {
             fronts.retain(|node| self.can_call(*node) && !failing.contains(node));
             let mut called = None;
             if let Some(held) = self.choose_stream() {
-                self.world.deliver(held.stream);
+                self.world.flush(&[held.stream]);
             } else if fronts.is_empty() {
                 self.world.wait(until.min(self.world.now() + silence / 40));
                 failing.clear();

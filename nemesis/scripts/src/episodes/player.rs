@@ -13,7 +13,7 @@ use super::list::Episode;
 use super::recipe::{Kind, Recipe, one_of, rng_of};
 use super::world::{Cast, Crash, Faults, World};
 
-/// The most chunks that a step or an audit delivers. Nodes may talk without end.
+/// The most deliveries of a step or an audit. Nodes may talk without end.
 pub const CHUNKS_MAX: u32 = 300;
 
 /// The number of audits at the end of an episode. Without them, five of seven hard mistakes were
@@ -39,7 +39,7 @@ pub struct Player<W: World> {
     pub(super) released: BTreeSet<W::Stream>,
     /// The number of chunks that had been sent when the current step began.
     pub(super) sent_before_step: u64,
-    /// The number of chunks that each node has had delivered while the policy waited.
+    /// The number of streams that each node has had flushed.
     pub(super) senders: BTreeMap<Node, u32>,
     pub(super) calls: Calls,
 }
@@ -86,6 +86,9 @@ impl<W: World> Player<W> {
         self.skew_clocks();
 
         for step in (1..=self.recipe.steps).filter(|step| episode.has_step(*step)) {
+            if self.world.is_over() {
+                break;
+            }
             self.begin_part(number, &format!("step {step}"));
             match self.recipe.kind {
                 Kind::Outage | Kind::Load => self.load_and_crash(),
@@ -207,7 +210,7 @@ impl<W: World> Player<W> {
         let until = self.world.now() + self.unit.mul_f64(units);
         let mut chunks = 0;
         while self.is_before(until) && chunks < CHUNKS_MAX {
-            chunks += u32::from(self.deliver_or_wait(until));
+            chunks += self.flush_or_wait(until);
         }
     }
 

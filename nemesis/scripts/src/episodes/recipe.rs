@@ -91,11 +91,12 @@ pub struct Recipe {
     pub swap_share: f64,
 }
 
-/// The kinds of a cluster, with their weights. A load costs as much as forty other episodes.
+/// The kinds of a cluster, with their weights. A load costs as much as forty other episodes, and
+/// the restarts of a large server as much as four.
 const KINDS: [(Kind, u32); 6] = [
-    (Kind::Late, 520),
-    (Kind::Crash, 200),
-    (Kind::Takeover, 150),
+    (Kind::Late, 530),
+    (Kind::Takeover, 200),
+    (Kind::Crash, 140),
     (Kind::Mixed, 80),
     (Kind::Outage, 46),
     (Kind::Load, 4),

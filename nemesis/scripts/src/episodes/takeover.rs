@@ -94,10 +94,9 @@ impl<W: World> Player<W> {
             self.flow(units);
             self.set_faults(cut(CutShape::Mute));
             for _ in 0..CHUNKS_MAX {
-                let Some(held) = self.choose_stream() else {
+                if self.flush_open() == 0 {
                     break;
-                };
-                self.world.deliver(held.stream);
+                }
             }
         }
 

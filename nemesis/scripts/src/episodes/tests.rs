@@ -83,12 +83,20 @@ impl World for Heartbeats {
         self.events.push(format!("deliver {from} {to}"));
     }
 
-    fn reset(&mut self, stream: (Node, Node)) {
-        self.links.remove(&stream);
+    fn flush(&mut self, streams: &[(Node, Node)]) {
+        for stream in streams {
+            while !self.links[stream].is_empty() {
+                self.deliver(*stream);
+            }
+        }
     }
 
-    fn sever(&mut self, stream: (Node, Node)) {
-        self.links.remove(&stream);
+    fn reset(&mut self, streams: &[(Node, Node)]) {
+        self.links.retain(|stream, _| !streams.contains(stream));
+    }
+
+    fn sever(&mut self, streams: &[(Node, Node)]) {
+        self.reset(streams);
     }
 
     fn fresh_key(&mut self) -> Key {

@@ -14,6 +14,10 @@ const EARLY_TIMER_SHARE: f64 = 0.02;
 /// The share of calls among the events while chunks can be delivered.
 const BUSY_CALL_SHARE: f64 = 0.1;
 
+/// The share of deliveries with all chunks of their stream. A backlog of heartbeats is costly one by
+/// one, and no mistake was found less often with 0.9 than with 0.
+const FLUSH_SHARE: f64 = 0.8;
+
 /// The share of restarts in a mixed episode that hit all nodes.
 const ALL_NODES_SHARE: f64 = 0.2;
 
@@ -116,7 +120,11 @@ impl<W: World> Player<W> {
                 self.call(node, position, CALLS_PER_KEY);
             } else if let Some(held) = chosen {
                 chunks += 1;
-                self.world.deliver(held.stream);
+                if self.rng.random_bool(FLUSH_SHARE) {
+                    self.world.flush(&[held.stream]);
+                } else {
+                    self.world.deliver(held.stream);
+                }
                 self.aimed_at = match self.recipe.aim {
                     Aim::Sender if !held.is_orphan => Some(held.from),
                     Aim::Receiver if !held.is_orphan => Some(held.to),

@@ -33,11 +33,14 @@ pub trait World {
     /// Delivers the first chunk of a stream.
     fn deliver(&mut self, stream: Self::Stream);
 
-    /// Resets a stream's connection at both ends, and loses its chunks.
-    fn reset(&mut self, stream: Self::Stream);
+    /// Delivers all that these streams hold, before any node reacts.
+    fn flush(&mut self, streams: &[Self::Stream]);
 
-    /// Resets a stream's connection only at the sender, so that its chunks can still arrive.
-    fn sever(&mut self, stream: Self::Stream);
+    /// Resets the connections of streams at both ends, and loses their chunks.
+    fn reset(&mut self, streams: &[Self::Stream]);
+
+    /// Resets the connections of streams only at the senders, so that their chunks can still arrive.
+    fn sever(&mut self, streams: &[Self::Stream]);
 
     /// Returns a key that no call has used.
     fn fresh_key(&mut self) -> Key;

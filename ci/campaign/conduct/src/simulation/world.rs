@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use tribunal_cluster::live::LiveCluster;
 use tribunal_nemesis::Node;
@@ -23,6 +23,13 @@ use super::log::{EventLog, lane};
 /// without end.
 const CLIENT_ROUNDS_MAX: u32 = 1_000;
 
+/// The real time after the time limit at which an episode is cut short. Next to a node that spins,
+/// virtual time is no faster than real time.
+const OVERTIME_MAX: Duration = Duration::from_secs(5);
+
+/// The virtual time between two looks at the real clock, each of which stops the harness.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
 pub struct SimulatedCluster {
     pub live: Arc<LiveCluster>,
     pub network: StreamNetwork,
@@ -39,6 +46,9 @@ pub struct SimulatedCluster {
     stall: Option<(Node, bool)>,
     pub paused: Option<Node>,
     interrupt: Interrupt,
+    /// The real time at which the episodes are cut short, and the virtual time of the next look.
+    cut_off: Option<(SystemTime, Instant)>,
+    is_cut_off: bool,
 }
 
 fn is_between_nodes(stream: &HeldStream) -> bool {
@@ -52,7 +62,10 @@ impl SimulatedCluster {
         network: StreamNetwork,
         interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
+        let ends_at = plan.faults.simulation.as_ref().and_then(|it| it.ends_at);
         Ok(SimulatedCluster {
+            cut_off: ends_at.map(|end| (end + OVERTIME_MAX, Instant::now())),
+            is_cut_off: false,
             clients: Clients::new(plan, Arc::clone(&live.run))?,
             faults: FaultBook::new(plan, Arc::clone(&live)),
             log: EventLog::new(&live.run),
@@ -102,6 +115,7 @@ impl SimulatedCluster {
 
     /// Lets all threads run, for at most this time, and then until they rest again.
     pub fn pass(&mut self, time: Duration, pace: Pace) {
+        self.look_at_real_time();
         let mut time = time;
         for _ in 0..CLIENT_ROUNDS_MAX {
             let rest = self.network.await_rest(time, pace, self.clients.bell());
@@ -123,6 +137,15 @@ impl SimulatedCluster {
         }
     }
 
+    fn look_at_real_time(&mut self) {
+        if let Some((end, next_look)) = &mut self.cut_off
+            && Instant::now() >= *next_look
+        {
+            *next_look = Instant::now() + LOOK_INTERVAL;
+            self.is_cut_off = SystemTime::now() >= *end;
+        }
+    }
+
     pub fn settle(&mut self) {
         self.pass(Duration::ZERO, Pace::Flow);
     }
@@ -131,8 +154,10 @@ impl SimulatedCluster {
     fn deliver_to_and_from_clients(&mut self) -> bool {
         let of_clients = self.network.held().filter(|it| !is_between_nodes(it));
         let streams = Vec::from_iter(of_clients.map(|stream| stream.id));
-        for stream in &streams {
-            self.network.deliver(*stream);
+        for &stream in &streams {
+            while self.network.describe(stream).is_some() {
+                self.network.deliver(stream);
+            }
         }
         !streams.is_empty()
     }
@@ -158,9 +183,28 @@ impl SimulatedCluster {
         }
     }
 
-    fn note_message(&mut self, id: StreamId, fate: impl FnOnce(&HeldStream) -> MessageFate) {
-        if let Some(stream) = self.network.describe(id) {
-            self.note(self.log.describe(&stream, fate(&stream)));
+    /// Gives the first chunk of a stream to its receiver's kernel. Returns false if there is none.
+    fn hand_over(&mut self, stream: StreamId) -> bool {
+        let Some(held) = self.network.describe(stream) else {
+            return false;
+        };
+        let fate = match held.bytes {
+            Some(_) if held.is_orphan => MessageFate::Late,
+            _ => MessageFate::Delivered,
+        };
+        self.note(self.log.describe(&held, fate));
+        self.messages += 1;
+        self.network.deliver(stream);
+        true
+    }
+
+    /// Changes each of these streams, and then lets the nodes react.
+    fn change_streams(&mut self, streams: &[StreamId], change: impl Fn(&mut Self, StreamId)) {
+        for stream in streams {
+            change(self, *stream);
+        }
+        if !streams.is_empty() {
+            self.settle();
         }
     }
 }
@@ -173,7 +217,7 @@ impl World for SimulatedCluster {
     }
 
     fn is_over(&self) -> bool {
-        self.has_failed() || self.interrupt.is_set()
+        self.has_failed() || self.interrupt.is_set() || self.is_cut_off
     }
 
     fn begin_part(&mut self, name: &str) {
@@ -227,28 +271,31 @@ impl World for SimulatedCluster {
     }
 
     fn deliver(&mut self, stream: StreamId) {
-        self.note_message(stream, |held| match held.bytes {
-            Some(_) if held.is_orphan => MessageFate::Late,
-            _ => MessageFate::Delivered,
+        self.hand_over(stream);
+        self.settle();
+    }
+
+    fn flush(&mut self, streams: &[StreamId]) {
+        self.change_streams(streams, |world, stream| while world.hand_over(stream) {});
+    }
+
+    fn reset(&mut self, streams: &[StreamId]) {
+        self.change_streams(streams, |world, stream| {
+            if let Some(held) = world.network.describe(stream) {
+                world.note(world.log.describe(&held, MessageFate::Lost));
+            }
+            world.network.reset(stream);
         });
-        self.messages += 1;
-        self.network.deliver(stream);
-        self.settle();
     }
 
-    fn reset(&mut self, stream: StreamId) {
-        self.note_message(stream, |_| MessageFate::Lost);
-        self.network.reset(stream);
-        self.settle();
-    }
-
-    fn sever(&mut self, stream: StreamId) {
-        if let Some(HeldStream { link, .. }) = self.network.describe(stream) {
-            let (from, to) = (lane(link.from), lane(link.to));
-            self.note(EpisodeEvent::Sever { from, to });
-        }
-        self.network.sever(stream);
-        self.settle();
+    fn sever(&mut self, streams: &[StreamId]) {
+        self.change_streams(streams, |world, stream| {
+            if let Some(HeldStream { link, .. }) = world.network.describe(stream) {
+                let (from, to) = (lane(link.from), lane(link.to));
+                world.note(EpisodeEvent::Sever { from, to });
+            }
+            world.network.sever(stream);
+        });
     }
 
     fn fresh_key(&mut self) -> Key {
