@@ -14,6 +14,7 @@
 //! | `turn`, `ticker` | follows a thread through its turn; the timer for that |
 //! | `calls`, `filters` | the calls that are stopped, and what happens to each; those that are added later |
 //! | `waits`, `futex`, `descriptors` | the calls that wait, and the events that end their waits |
+//! | `readiness` | the descriptors that are ready |
 //! | `in_kernel` | the waits that only the kernel can end |
 //! | `clocks`, `alarms` | reads of clocks and random bytes; timers that ring by themselves |
 //! | `file_times` | the times of files |
@@ -32,6 +33,7 @@ mod filters;
 mod futex;
 mod in_kernel;
 mod lifecycle;
+mod readiness;
 mod requests;
 mod schedule;
 mod signals;

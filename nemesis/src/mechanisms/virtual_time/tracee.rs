@@ -246,7 +246,14 @@ impl Tracee {
 
     /// Makes the call that the thread is about to make return `result`, without the kernel.
     pub fn skip(self, call: Call, result: i64) {
-        self.set_call(call.with_number(-1).with_result(result));
+        // The later registers stay as they are, and would take the kernel as long again.
+        let mut registers = call.with_number(-1).with_result(result).0;
+        let first_ones = libc::iovec {
+            iov_base: (&raw mut registers).cast(),
+            iov_len: std::mem::offset_of!(user_regs_struct, rip),
+        };
+        let (kind, data) = (libc::NT_PRSTATUS as usize, &raw const first_ones as usize);
+        let _ = self.request(libc::PTRACE_SETREGSET as _, kind, data);
     }
 
     pub fn read_bytes(self, address: u64, size: usize) -> Option<Vec<u8>> {

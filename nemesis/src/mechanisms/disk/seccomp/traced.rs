@@ -57,8 +57,8 @@ pub fn model_of(data: PathBuf, may_lose_power: bool) -> FaultyDisk {
     }
 }
 
-/// Returns whether the [`DiskFilter`] for this model stops writes.
-pub fn stops_writes(disk: &FaultyDisk) -> bool {
+/// Returns whether a model keeps track of changes, so that its [`DiskFilter`] stops writes.
+pub fn is_recorded(disk: &FaultyDisk) -> bool {
     disk.recorded.is_some()
 }
 

@@ -7,13 +7,14 @@
 
 use std::fs;
 use std::ops::RangeInclusive;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::rc::Rc;
 
 use nix::libc::*;
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 
 use super::descriptors::Descriptor;
+use super::readiness::FileCopy;
 use super::schedule::{GRAIN, round_up};
 use super::state::{Disturbance, Supervisor, Time};
 use super::turn::{CONTINUE, Step};
@@ -53,7 +54,7 @@ enum Bell {
     /// A signal with a value, for the whole process or for one thread.
     Signal(c_int, i64, Option<Tracee>),
     /// A timerfd becomes readable.
-    File(Rc<OwnedFd>),
+    File(Rc<FileCopy>),
 }
 
 impl Alarm {
@@ -97,7 +98,7 @@ impl Alarm {
             Bell::File(file) => {
                 let ticks = take_ticks(file) + self.overruns as u64 + 1;
                 // SAFETY: the kernel reads one number.
-                let result = unsafe { ioctl(file.as_raw_fd(), TFD_IOC_SET_TICKS, &ticks) };
+                let result = unsafe { ioctl(file.as_fd().as_raw_fd(), TFD_IOC_SET_TICKS, &ticks) };
                 nix::errno::Errno::result(result)?;
             }
         }
@@ -127,7 +128,7 @@ impl Alarm {
 }
 
 /// Takes the expirations of a timerfd that its process has not read.
-fn take_ticks(file: &OwnedFd) -> u64 {
+fn take_ticks(file: &FileCopy) -> u64 {
     let mut ticks = [0; 8];
     let mut entry = [PollFd::new(file.as_fd(), PollFlags::POLLIN)];
     if nix::poll::poll(&mut entry, PollTimeout::ZERO) == Ok(1) {
@@ -319,8 +320,9 @@ impl Supervisor {
 }
 
 /// Returns `None` if the file is no timerfd (`man 5 proc_pid_fdinfo`).
-fn clock_of_timerfd(file: &OwnedFd) -> Option<clockid_t> {
-    let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
+fn clock_of_timerfd(file: &FileCopy) -> Option<clockid_t> {
+    let about =
+        fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_fd().as_raw_fd())).ok()?;
     let clock = about.lines().find_map(|it| it.strip_prefix("clockid:"))?;
     clock.trim().parse().ok()
 }

@@ -1,14 +1,14 @@
 //! The calls that wait for descriptors, such as `read` and `epoll_wait`.
 //!
-//! The supervisor keeps a copy of each descriptor on which a process has waited. One `poll` of
-//! these copies then shows which parked threads can continue. A copy keeps its file open, so it is
+//! The supervisor keeps a copy of each descriptor on which a process has waited. These copies
+//! show which parked threads can continue. A copy keeps its file open, so it is
 //! dropped just before the process closes the original.
 
 // The names are those of `libc`.
 #![allow(non_upper_case_globals)]
 
 use std::ops::RangeInclusive;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use nix::fcntl::{FcntlArg, fcntl};
@@ -16,6 +16,7 @@ use nix::libc::*;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::time::TimeValLike;
 
+use super::readiness::{FileCopy, Interest, is_any_ready};
 use super::state::{Resume, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Timeout, Wait, begin};
@@ -41,15 +42,7 @@ pub enum Descriptor {
     /// `/dev/random` or `/dev/urandom`.
     Random,
     /// Any other file, with the supervisor's copy.
-    Pollable(Rc<OwnedFd>),
-}
-
-/// The events of one descriptor that end a wait.
-pub struct Interest {
-    /// The descriptor's number in its process.
-    number: c_int,
-    copy: Rc<OwnedFd>,
-    events: c_short,
+    Pollable(Rc<FileCopy>),
 }
 
 impl Descriptor {
@@ -61,7 +54,7 @@ impl Descriptor {
         Some(match about.st_mode & S_IFMT {
             S_IFREG | S_IFDIR if !is_nameless => Descriptor::Stored,
             S_IFCHR if is_random => Descriptor::Random,
-            _ => Descriptor::Pollable(Rc::new(copy)),
+            _ => Descriptor::Pollable(FileCopy::new(copy)),
         })
     }
 }
@@ -76,18 +69,6 @@ fn is_anonymous(file: &OwnedFd) -> bool {
         [ANON_INODE_FS_MAGIC, PID_FS_MAGIC, MQUEUE_MAGIC]
             .contains(&(about.filesystem_type().0 as _))
     })
-}
-
-/// Returns for each interest whether it is ready.
-fn poll_now<'a>(interests: impl Iterator<Item = &'a Interest>) -> impl Iterator<Item = bool> {
-    let mut entries = Vec::from_iter(interests.map(|interest| pollfd {
-        fd: interest.copy.as_raw_fd(),
-        events: interest.events,
-        revents: 0,
-    }));
-    // SAFETY: the length is that of the vector. Only a signal can make the call fail.
-    while unsafe { poll(entries.as_mut_ptr(), entries.len() as nfds_t, 0) } < 0 {}
-    entries.into_iter().map(|entry| entry.revents != 0)
 }
 
 fn interests_of(wait: &Wait) -> &[Interest] {
@@ -249,7 +230,8 @@ impl Supervisor {
         };
 
         let interests = interests_of(&wait);
-        if interests.is_empty() || !poll_now(interests.iter()).any(|is_ready| is_ready) {
+        if interests.is_empty() || !is_any_ready(interests) {
+            self.inputs.add(interests);
             return begin(wait);
         }
         match wait.resume_when_ready() {
@@ -260,23 +242,21 @@ impl Supervisor {
 
     /// Returns the parked threads whose descriptors are ready. The thread that awaits the rest is
     /// not among them, and the flag says whether its own are ready.
-    pub fn poll_descriptors(&self) -> (Vec<Tracee>, bool) {
-        let threads = self.threads.iter();
-        let threads = threads.filter(|thread| !self.is_paused(thread.group));
-        let waits = Vec::from_iter(threads.filter_map(|it| Some((it.id, it.parked()?))));
-        let mut results = poll_now(waits.iter().flat_map(|(_, wait)| interests_of(wait)));
-
+    pub fn poll_descriptors(&mut self) -> (Vec<Tracee>, bool) {
+        self.inputs.look();
         let mut ready = Vec::new();
         let mut has_news = false;
-        for (id, wait) in &waits {
-            let own = results.by_ref().take(interests_of(wait).len());
-            if own.filter(|is_ready| *is_ready).count() == 0 {
+        for thread in &self.threads {
+            let Some(wait) = thread.parked().filter(|_| !self.is_paused(thread.group)) else {
+                continue;
+            };
+            if !self.inputs.has_seen_any(interests_of(wait)) {
                 continue;
             }
             if wait.is_for_rest() {
                 has_news = true;
             } else {
-                ready.push(*id);
+                ready.push(thread.id);
             }
         }
         (ready, has_news)
@@ -324,7 +304,7 @@ fn read_blocked_call(id: Tracee) -> Option<Call> {
     Some(call.with_argument(0, descriptor))
 }
 
-fn is_blocking(file: &OwnedFd) -> bool {
+fn is_blocking(file: &FileCopy) -> bool {
     fcntl(file, FcntlArg::F_GETFL).is_ok_and(|flags| flags & O_NONBLOCK == 0)
 }
 

@@ -4,6 +4,9 @@
 
 use std::io;
 
+use nix::libc::{SYS_fdatasync, SYS_fsync, c_int};
+
+use super::descriptors::Descriptor;
 use super::state::{Resume, State, Supervisor};
 use super::turn::{CONTINUE, Step};
 use super::waits::{Condition, Wait};
@@ -34,7 +37,7 @@ impl NodeDisk {
 
     /// Returns whether the node's own filter lets writes pass that may have to hang.
     pub fn needs_writes(&self) -> bool {
-        self.stall.is_some() && !traced::stops_writes(&self.model)
+        self.stall.is_some() && !traced::is_recorded(&self.model)
     }
 
     pub fn note_restart(&mut self) {
@@ -74,6 +77,10 @@ fn traced(id: Tracee, call: Call) -> TracedCall {
 impl Supervisor {
     /// Handles a call that the filter of a node's disk has stopped.
     pub fn handle_disk_call(&mut self, id: Tracee, call: Call) -> Step {
+        if self.is_idle_sync(id, call) {
+            id.skip(call, 0);
+            return CONTINUE;
+        }
         let disk = self.group_of(id).disk.as_mut();
         let Some(disk) = disk.filter(|_| traced(id, call).may_change()) else {
             return CONTINUE;
@@ -89,6 +96,17 @@ impl Supervisor {
             _ => {}
         }
         CONTINUE
+    }
+
+    /// Returns whether a call syncs a file, and neither a model nor a stall depends on that.
+    fn is_idle_sync(&mut self, id: Tracee, call: Call) -> bool {
+        let is_idle = |disk: &NodeDisk| disk.stall.is_none() && !traced::is_recorded(&disk.model);
+        [SYS_fsync, SYS_fdatasync].contains(&call.number())
+            && self.group_of(id).disk.as_ref().is_some_and(is_idle)
+            && matches!(
+                self.descriptor(id, call.arguments()[0] as c_int),
+                Some(Descriptor::Stored)
+            )
     }
 
     /// Replaces the stall of a node, and lets a call that hangs in the former one continue.

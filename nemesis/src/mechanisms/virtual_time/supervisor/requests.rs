@@ -100,6 +100,7 @@ impl Supervisor {
             return CONTINUE;
         };
 
+        self.inputs.add(&interests);
         let deadline = round_up(self.now + time as Time, GRAIN);
         if jumps != 0 {
             self.set_time(deadline);

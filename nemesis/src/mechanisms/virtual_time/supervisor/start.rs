@@ -100,7 +100,7 @@ pub fn supervise(mut command: Command, origin: Origin) -> io::Result<i32> {
     drop(open);
 
     // Until its exec, the child counts as a thread that something outside will wake.
-    let mut supervisor = Supervisor::new(root, origin, ticks_per_10ns);
+    let mut supervisor = Supervisor::new(root, origin, ticks_per_10ns)?;
     supervisor.run();
     match supervisor.refusal {
         Some(refusal) => Err(io::Error::new(io::ErrorKind::Unsupported, refusal)),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 use std::time::Instant;
@@ -13,6 +14,7 @@ use super::descriptors::Descriptor;
 use super::disks::NodeDisk;
 use super::file_times::FileTimes;
 use super::filters::{AddedFilters, Place};
+use super::readiness::InputWatch;
 use super::ticker::Ticker;
 use super::turn::Patience;
 use super::waits::Wait;
@@ -59,6 +61,7 @@ pub struct Supervisor {
     /// The rate of the processor's time stamp counter.
     pub ticks_per_10ns: i64,
     pub ticker: Ticker,
+    pub inputs: InputWatch,
     pub file_times: FileTimes,
     /// The position of the thread that was last looked up. Most look-ups are for the same one.
     last_found: usize,
@@ -155,11 +158,11 @@ pub struct ThreadStat {
 }
 
 impl Supervisor {
-    pub fn new(root: Tracee, origin: Origin, ticks_per_10ns: i64) -> Supervisor {
+    pub fn new(root: Tracee, origin: Origin, ticks_per_10ns: i64) -> io::Result<Supervisor> {
         let groups = (0..=Node::MAX).map(|node| Group::new(origin.seed, node));
         let mut first = Thread::new(root, root, HARNESS);
         first.state = State::InKernel(None);
-        Supervisor {
+        Ok(Supervisor {
             now: START,
             origin,
             began: Instant::now(),
@@ -176,8 +179,9 @@ impl Supervisor {
             ticks_per_10ns,
             ticker: Ticker::start(),
             file_times: FileTimes::new(),
+            inputs: InputWatch::new()?,
             last_found: 0,
-        }
+        })
     }
 
     pub fn find(&mut self, id: Tracee) -> Option<&mut Thread> {

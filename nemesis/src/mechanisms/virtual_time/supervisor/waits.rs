@@ -5,7 +5,7 @@
 
 use nix::libc::*;
 
-use super::descriptors::Interest;
+use super::readiness::Interest;
 use super::schedule::{GRAIN, round_up};
 use super::state::{HARNESS, Resume, State, Supervisor, Time};
 use super::turn::{CONTINUE, Step};
