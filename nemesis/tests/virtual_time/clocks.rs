@@ -126,6 +126,9 @@ fn a_file_ages_in_virtual_time() {
         let seconds = nix::sys::stat::fstat(&files[0]).unwrap().st_mtime;
         assert_eq!(seconds as u64, TIME_OF_DAY.as_secs());
 
+        let new = tempfile::tempfile().unwrap().metadata().unwrap();
+        assert_eq!(new.modified().unwrap().elapsed().unwrap().as_secs(), 0);
+
         // A time that the program has chosen stays as it is.
         let chosen = std::time::UNIX_EPOCH + TIME_OF_DAY - HOUR;
         files[1].set_modified(chosen).unwrap();

@@ -1,8 +1,8 @@
 """Loads a Python program once, and forks a copy of it for each start. See template.rs.
 
 The arguments are those of the program: a script or `-m MODULE`, and then its own. The standard
-input is a socket, on which each byte asks for a copy, and a line with the copy's id replies. This
-process ends in silence if it cannot make faithful copies.
+input is a socket. The harness asks for a copy with its own id, and a line with the copy's id
+replies. This process ends in silence if it cannot make faithful copies.
 """
 
 import ast
@@ -69,7 +69,8 @@ def await_copy() -> None:
     # A collection would write to every object, and so make the kernel copy its page.
     gc.freeze()
 
-    while os.read(0, 1):
+    # A wrapper between the harness and this process would adopt the copies.
+    while os.read(0, 64) == b"%d" % os.getppid():
         if os.fork() == 0:
             if copy := os.fork():
                 os.setpgid(copy, copy)
@@ -88,6 +89,8 @@ def await_copy() -> None:
 def main() -> None:
     del sys.argv[0]
     script = os.path.abspath(sys.argv[0])
+    # This comes first, because multiprocessing notes the main module when it is imported.
+    program = sys.modules["__main__"] = types.ModuleType("__main__")
     try:
         code = None if sys.argv[0] == "-m" else load(script)
         # A fork copies only one thread.
@@ -97,10 +100,10 @@ def main() -> None:
         os._exit(0)
 
     await_copy()
-    program = sys.modules["__main__"] = types.ModuleType("__main__")
     if code is None:
         sys.path[0] = os.getcwd()
-        runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
+        # The interpreter calls this too. `run_module` would undo its changes when it returns.
+        runpy._run_module_as_main(sys.argv.pop(1))  # type: ignore[attr-defined]
     else:
         program.__file__ = script
         program.__loader__ = SourceFileLoader("__main__", script)

@@ -67,7 +67,8 @@ impl Template {
     pub fn copy(&mut self) -> io::Result<u32> {
         let mut reply = String::new();
         set_adopts_orphans(true)?;
-        let asked = self.control.get_mut().write_all(b"+");
+        let request = std::process::id().to_string();
+        let asked = self.control.get_mut().write_all(request.as_bytes());
         let replied = asked.and_then(|()| self.control.read_line(&mut reply));
         set_adopts_orphans(false)?;
 

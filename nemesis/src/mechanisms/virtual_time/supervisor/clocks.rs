@@ -39,6 +39,7 @@ impl Supervisor {
         if time <= self.now {
             return;
         }
+        self.file_times.prepare_for(time);
         self.now = time;
         for clock in self.processes.values().flat_map(|it| &it.clock) {
             clock.word(page::NOW).fetch_max(time, Relaxed);

@@ -4,7 +4,9 @@
 
 use std::io;
 
-use nix::libc::{SYS_fdatasync, SYS_fsync, c_int};
+use nix::libc::{
+    SYS_fdatasync, SYS_fsync, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_write, SYS_writev, c_int,
+};
 
 use super::descriptors::Descriptor;
 use super::state::{Resume, State, Supervisor};
@@ -93,6 +95,10 @@ impl Supervisor {
         match traced(id, call).record(&disk.model) {
             CallReply::Return(result) => id.skip(call, result),
             CallReply::Fail(error) => id.skip(call, -i64::from(error)),
+            // The model has the write already, so no other thread may run before it has happened.
+            _ if self.thread(id).patience.is_used_up() && self.is_write_to_file(id, call) => {
+                id.run_to_call_edge();
+            }
             _ => {}
         }
         CONTINUE
@@ -103,10 +109,23 @@ impl Supervisor {
         let is_idle = |disk: &NodeDisk| disk.stall.is_none() && !traced::is_recorded(&disk.model);
         [SYS_fsync, SYS_fdatasync].contains(&call.number())
             && self.group_of(id).disk.as_ref().is_some_and(is_idle)
-            && matches!(
-                self.descriptor(id, call.arguments()[0] as c_int),
-                Some(Descriptor::Stored)
-            )
+            && self.is_on_stored_file(id, call)
+    }
+
+    fn is_write_to_file(&mut self, id: Tracee, call: Call) -> bool {
+        let writes = [
+            SYS_write,
+            SYS_writev,
+            SYS_pwrite64,
+            SYS_pwritev,
+            SYS_pwritev2,
+        ];
+        writes.contains(&call.number()) && self.is_on_stored_file(id, call)
+    }
+
+    fn is_on_stored_file(&mut self, id: Tracee, call: Call) -> bool {
+        let descriptor = self.descriptor(id, call.arguments()[0] as c_int);
+        matches!(descriptor, Some(Descriptor::Stored))
     }
 
     /// Replaces the stall of a node, and lets a call that hangs in the former one continue.

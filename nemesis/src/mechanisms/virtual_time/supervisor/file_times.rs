@@ -2,20 +2,24 @@
 //!
 //! The kernel stamps files with the real time, in ticks that are too coarse to tell the virtual
 //! time of a change. So a new stamp stands for the time at which a program first sees it. A file
-//! may thus look younger than it is, but its time stays the same, and times keep their order.
+//! may thus look younger than it is, or up to a second older if it shares its stamp with another.
+//! But its time stays the same, and times keep their order.
 
 // The names are those of `libc`.
 #![allow(non_upper_case_globals)]
 
 use std::collections::BTreeMap;
 use std::mem::offset_of;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::libc::*;
+use nix::sys::time::TimeValLike;
+use nix::time::ClockId;
 
 use super::state::{HARNESS, Supervisor, Time};
 use super::turn::{CONTINUE, Step};
 use super::waits::{NANOS, from_nanos, to_nanos};
+use crate::virtual_time::clock_page::SECOND;
 use crate::virtual_time::tracee::{Call, Tracee};
 
 /// The calls that report the times of a file.
@@ -33,6 +37,8 @@ pub struct FileTimes {
     first_stamp: i64,
     /// The virtual time for each stamp that a program has seen.
     seen: BTreeMap<i64, Time>,
+    /// The virtual time since which the kernel may have been using a stamp that was seen.
+    open_since: Option<Time>,
 }
 
 fn to_stamp(time: SystemTime) -> i64 {
@@ -45,6 +51,30 @@ impl FileTimes {
         FileTimes {
             first_stamp: to_stamp(SystemTime::now() - KERNEL_TICK_MAX),
             seen: BTreeMap::new(),
+            open_since: None,
+        }
+    }
+
+    /// Must be called before the time moves. Waits for the kernel's next tick, if a file would
+    /// otherwise get a stamp that stands for a much earlier time.
+    pub fn prepare_for(&mut self, time: Time) {
+        if self
+            .open_since
+            .take_if(|since| time - *since >= SECOND)
+            .is_none()
+        {
+            return;
+        }
+        let newest = self.seen.keys().next_back().copied().unwrap_or_default();
+        // The limit is for a real clock that has been set back.
+        let until = Instant::now() + 2 * KERNEL_TICK_MAX;
+        let coarse_time = || {
+            ClockId::CLOCK_REALTIME_COARSE
+                .now()
+                .map(|it| it.num_nanoseconds())
+        };
+        while coarse_time().is_ok_and(|stamp| stamp <= newest) && Instant::now() < until {
+            std::thread::sleep(KERNEL_TICK_MAX / 20);
         }
     }
 
@@ -62,6 +92,7 @@ impl FileTimes {
         let time = after.map_or(now, |(later, time)| time - (later - stamp));
         let time = before.map_or(time, |(_, earlier)| time.max(earlier + 1));
         self.seen.insert(stamp, time);
+        self.open_since.get_or_insert(now);
         Some(time)
     }
 }

@@ -61,11 +61,15 @@ pub enum Step {
 pub const CONTINUE: Step = Step::Continue(0);
 
 impl Patience {
+    /// Returns whether the next stop that is counted delays the thread.
+    pub fn is_used_up(&self) -> bool {
+        self.stops >= STOPS_MAX.unbounded_shr(self.delays).max(STOPS_MIN)
+    }
+
     /// Counts a stop, and returns a delay if the thread has had too many.
     fn count_stop(&mut self) -> Option<Time> {
-        self.stops += 1;
-        let allowance = STOPS_MAX.unbounded_shr(self.delays).max(STOPS_MIN);
-        if self.stops <= allowance {
+        if !self.is_used_up() {
+            self.stops += 1;
             return None;
         }
         self.stops = 0;

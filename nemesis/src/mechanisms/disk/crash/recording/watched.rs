@@ -123,6 +123,10 @@ impl Recording {
             .and_modify(|it| it.mapped_by.extend(process));
     }
 
+    pub(crate) fn is_watched(&self, id: InodeId) -> bool {
+        self.watched.contains_key(&id)
+    }
+
     /// Records the changes of one file, if it is watched.
     pub(super) fn compare_if_watched(&mut self, id: InodeId) {
         if let Some(mut watched) = self.watched.remove(&id) {

@@ -8,8 +8,8 @@
 //! 4. Record the bytes that the kernel accepted, and a sync if the write implies one.
 //! 5. Give the node the result of step 3.
 //!
-//! If step 3 is impossible, the write is recorded as if it succeeds, and the node's own call goes
-//! on.
+//! If step 3 is impossible or needless, the write is recorded as if it succeeds, and the node's own
+//! call goes on.
 //!
 //! `NodeCall` is the intercepted call (`call`), with the locked `recording`.
 
@@ -80,8 +80,13 @@ impl NodeCall<'_> {
         self.recording
             .back_up(id, &file.proc_link(), offset..offset + bytes.len() as u64);
 
-        // Step 3.
-        let writer = self.try_to_perform(&write, offset, &mut bytes)?;
+        // Step 3. A node that runs alone writes far faster by itself. But a watched file must have
+        // the data before its next comparison, which may be in step 4.
+        let writer = if self.runs_alone && !self.recording.is_watched(id) {
+            Writer::Node
+        } else {
+            self.try_to_perform(&write, offset, &mut bytes)?
+        };
         if bytes.is_empty() {
             return Some(writer.reply());
         }
@@ -135,11 +140,6 @@ impl NodeCall<'_> {
         offset: u64,
         bytes: &mut Vec<u8>,
     ) -> Option<Writer> {
-        // No other write can overtake this one, and the node makes it far faster by itself.
-        if self.runs_alone {
-            return Some(Writer::Node);
-        }
-
         // The node's file size limit would not apply to the harness, so the node makes a write
         // beyond that limit itself.
         let room = self.call.file_size_limit().saturating_sub(offset);
