@@ -2,7 +2,7 @@
 
 use std::mem::zeroed;
 use std::thread::sleep;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::libc::{self, *};
 
@@ -133,5 +133,21 @@ fn a_file_ages_in_virtual_time() {
         let chosen = std::time::UNIX_EPOCH + TIME_OF_DAY - HOUR;
         files[1].set_modified(chosen).unwrap();
         assert_eq!(files[1].metadata().unwrap().modified().unwrap(), chosen);
+    });
+}
+
+#[test]
+fn no_file_is_from_the_future() {
+    in_virtual_time(|| {
+        // Without a read of the clock in between, these stamps all come at the same time.
+        let mut newest = UNIX_EPOCH;
+        for _ in 0..3 {
+            let former = newest;
+            while newest == former {
+                let about = tempfile::tempfile().unwrap().metadata().unwrap();
+                newest = about.modified().unwrap();
+            }
+        }
+        assert!(newest <= SystemTime::now());
     });
 }

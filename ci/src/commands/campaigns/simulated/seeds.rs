@@ -210,6 +210,9 @@ impl Tally {
             _ => "no violation so far",
         };
         let ended = match self.report.seeds.len() as u64 {
+            _ if limit.is_some_and(|it| began.elapsed() > it) => {
+                "the last seeds are ending".to_owned()
+            }
             0 => "the first seeds are playing".to_owned(),
             seeds => format!("{} done", plural(seeds, "seed")),
         };

@@ -28,6 +28,10 @@ pub const STATS: [c_long; 5] = [SYS_newfstatat, SYS_fstat, SYS_statx, SYS_stat, 
 /// The longest tick of the kernel, by which a stamp may be early.
 const KERNEL_TICK_MAX: Duration = Duration::from_millis(10);
 
+/// The virtual time of a call. Each of its stamps may have needed a nanosecond to keep its order,
+/// and none may lie in the future.
+const STAT_TIME: Time = 100;
+
 /// The offset of the four times in a `struct statx` (`man 2 statx`). Each has the layout of a
 /// `timespec` whose upper half of the nanoseconds is zero.
 const STATX_TIMES: u64 = 64;
@@ -100,12 +104,12 @@ impl FileTimes {
 impl Supervisor {
     /// Lets a thread make one of the [`STATS`], which never wait, and corrects its result.
     pub fn handle_stat(&mut self, id: Tracee, call: Call) -> Step {
-        const STAT_TIMES: u64 = offset_of!(stat, st_atime) as u64;
+        const TIMES: u64 = offset_of!(stat, st_atime) as u64;
         let arguments = call.arguments();
         let (address, count) = match call.number() {
             SYS_statx => (arguments[4] + STATX_TIMES, 4),
-            SYS_newfstatat => (arguments[2] + STAT_TIMES, 3),
-            _ => (arguments[1] + STAT_TIMES, 3),
+            SYS_newfstatat => (arguments[2] + TIMES, 3),
+            _ => (arguments[1] + TIMES, 3),
         };
 
         let end = id.run_to_call_edge().and_then(|()| id.call());
@@ -123,6 +127,7 @@ impl Supervisor {
                 *words = from_nanos(time + offset, NANOS).map(i64::to_ne_bytes);
             }
         }
+        self.now += STAT_TIME;
         id.write_bytes(address, times[..count].as_flattened().as_flattened());
         CONTINUE
     }
