@@ -199,7 +199,7 @@ fn nodes_restart_under_other_faults_only_if_the_contract_allows_that() {
             allows_overlaps,
             ..Heartbeats::default()
         };
-        let events = events_of(world, cast(), 1, "1..40");
+        let events = events_of(world, cast(), 1, "1..100");
         assert!(has(&events, "restart alone"));
         assert_eq!(has(&events, "restart under faults"), allows_overlaps);
     }
