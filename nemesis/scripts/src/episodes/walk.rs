@@ -14,8 +14,8 @@ const EARLY_TIMER_SHARE: f64 = 0.02;
 /// The share of calls among the events while chunks can be delivered.
 const BUSY_CALL_SHARE: f64 = 0.1;
 
-/// The share of deliveries with all chunks of their stream. A backlog of heartbeats is costly one by
-/// one, and no mistake was found less often with 0.9 than with 0.
+/// The share of deliveries with all chunks of their stream. A backlog of heartbeats is costly one
+/// by one. Between 0 and 0.9, no mistake in the ports became rarer by more than the noise.
 const FLUSH_SHARE: f64 = 0.8;
 
 /// The share of restarts in a mixed episode that hit all nodes.

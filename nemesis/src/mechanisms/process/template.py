@@ -71,6 +71,7 @@ def await_copy() -> None:
 
     # A wrapper between the harness and this process would adopt the copies.
     while os.read(0, 64) == b"%d" % os.getppid():
+        # The process in the middle ends at once, which makes the copy an orphan.
         if os.fork() == 0:
             if copy := os.fork():
                 os.setpgid(copy, copy)
@@ -81,6 +82,8 @@ def await_copy() -> None:
             os.close(node_input)
             os.close(input_holder)
             return
+
+        # The reply ends only now, when the harness has adopted the copy.
         os.wait()
         os.write(0, b"\n")
     os._exit(0)

@@ -1,7 +1,7 @@
 //! Starts a node in Python by a fork, in virtual time.
 //!
-//! A simulation restarts nodes all the time, and the interpreter and its standard modules take
-//! longer to load than a whole episode. So each such node has a *template*: a process with the
+//! A simulation restarts nodes all the time, and the interpreter and its standard modules would
+//! take about half of its time to load. So each such node has a *template*: a process with the
 //! node's setup that has loaded them, and that forks a copy for each start (template.py). The
 //! template runs none of the node's own code. So a copy knows no earlier time, file or peer, and
 //! Python's hooks for a fork give it new random numbers.

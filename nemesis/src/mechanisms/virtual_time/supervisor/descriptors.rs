@@ -1,8 +1,8 @@
 //! The calls that wait for descriptors, such as `read` and `epoll_wait`.
 //!
 //! The supervisor keeps a copy of each descriptor on which a process has waited. These copies
-//! show which parked threads can continue. A copy keeps its file open, so it is
-//! dropped just before the process closes the original.
+//! show which parked threads can continue. A copy keeps its file open, so it is dropped just before
+//! the process closes the original.
 
 // The names are those of `libc`.
 #![allow(non_upper_case_globals)]

@@ -91,6 +91,7 @@ impl FileTimes {
             return None;
         }
 
+        // A new stamp gets the present, unless its neighbours in the order demand another time.
         let after = self.seen.range(stamp..).next();
         let before = self.seen.range(..stamp).next_back();
         let time = after.map_or(now, |(later, time)| time - (later - stamp));
@@ -113,6 +114,7 @@ impl Supervisor {
         };
 
         let end = id.run_to_call_edge().and_then(|()| id.call());
+        // Each time has two words: its seconds and its nanoseconds.
         let mut times = [[[0; 8]; 2]; 4];
         let bytes = times[..count].as_flattened_mut().as_flattened_mut();
         if end.is_none_or(|end| end.result() != 0) || id.read_into(address, bytes).is_none() {

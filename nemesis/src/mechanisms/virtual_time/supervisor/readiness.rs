@@ -1,7 +1,7 @@
 //! Finds out which of the supervisor's copies of descriptors are ready.
 //!
-//! That is asked whenever a thread has ended its turn, and a `poll` of all copies would take a
-//! fifth of the supervisor's time. Nearly all waits are for input, so these copies stay in one
+//! That is asked whenever a thread has ended its turn, and a `poll` of all copies would take about
+//! a tenth of the supervisor's time. Nearly all waits are for input, so these copies stay in one
 //! `epoll`, which names the few that are ready.
 
 use std::cell::OnceCell;
@@ -39,6 +39,7 @@ impl FileCopy {
         Rc::new(FileCopy { file, epoll })
     }
 
+    /// Adds this copy to an `epoll`, or deletes it. Returns whether the kernel has agreed.
     fn control(&self, epoll: &OwnedFd, operation: c_int) -> bool {
         let number = self.file.as_raw_fd();
         let mut event = epoll_event {
@@ -90,7 +91,7 @@ impl InputWatch {
         })
     }
 
-    /// Watches those of the interests that are in input, from the next `look` on.
+    /// Watches those of the interests that wait only for input, from the next `look` on.
     pub fn add(&self, interests: &[Interest]) {
         for Interest { copy, .. } in interests.iter().filter(|it| it.events == POLLIN) {
             let add = || copy.control(&self.epoll, EPOLL_CTL_ADD);

@@ -108,8 +108,8 @@ pub fn supervise(mut command: Command, origin: Origin) -> io::Result<i32> {
     }
 }
 
-/// Keeps this process and its descendants from taking the core from the thread that wakes them, which
-/// is about to sleep anyway (`SCHED_BATCH` in `man 7 sched`). That saves a tenth of the time.
+/// Keeps this process and its descendants from taking the core from the thread that wakes them,
+/// which is about to sleep anyway (`SCHED_BATCH` in `man 7 sched`). That saves a tenth of the time.
 fn avoid_preemption() {
     // SAFETY: zeros are valid parameters, and the kernel only reads them. A failure only costs time.
     unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed()) };

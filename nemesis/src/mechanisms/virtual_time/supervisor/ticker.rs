@@ -10,7 +10,7 @@ use super::state::Time;
 /// The interval of the ticks while there is reason to look often.
 pub const TICK: Time = 2_000_000;
 
-/// The interval otherwise.
+/// The interval otherwise. It is the longest that a thread can block unseen.
 const SLOW_TICK: Time = 10 * TICK;
 
 /// The number of ticks without a finding after which they slow down.

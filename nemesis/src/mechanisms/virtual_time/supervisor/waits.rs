@@ -274,6 +274,7 @@ impl Supervisor {
         if !self.has_coarse_timers {
             GRAIN
         } else if self.is_harness(id) {
+            // The poller of assertions sleeps in a wait for a signal, which is an event.
             match condition {
                 Condition::Time | Condition::Event => POLLING_GRAIN,
                 _ => HARNESS_GRAIN,
